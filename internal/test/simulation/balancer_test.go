@@ -173,6 +173,7 @@ func TestThreeVotersIfFiveWouldDependOnOneRack(t *testing.T) {
 }
 
 func TestBalancerSettings(t *testing.T) {
+	//test:slow
 	withRacks(t, "- - -", []string{"cluster.balancer=repair", "cluster.balancer.delay.ms=10000"}, func(o *operator) {
 		o.create(admin.NewTopic{Name: "t", Partitions: 20})
 		o.addNode("-")
@@ -281,6 +282,7 @@ func moveTo(p model.Partition, throttle int64, replicas ...model.NodeID) func(co
 
 // After an interrupted move, another throttled run or a cancellation leaves the operator's settings as they were.
 func TestThrottleUndoSetting(t *testing.T) {
+	//test:slow
 	withRacks(t, "- - -", []string{"replica.fetch.max.bytes=5000"}, func(o *operator) {
 		w := newWriter(o.net, 0, o.rng, o.seeds[:2])
 		defer w.close()
@@ -353,6 +355,7 @@ func (o *operator) writeOn(id, records int, replicas ...model.NodeID) model.Part
 
 // A node at log.retention.disk.percent deletes nothing for a lost replica, and gets it once the limit is raised.
 func TestRebuildOntoANodeAtItsRetentionLimit(t *testing.T) {
+	//test:slow
 	withRacks(t, "- - -", []string{"replica.replacement.delay.ms=5000", "cluster.balancer=repair"}, func(o *operator) {
 		o.writeOn(0, 10, 1, 2)
 		o.writeOn(1, 200, 3)

@@ -246,6 +246,7 @@ func TestFirstSegmentLost(t *testing.T) {
 
 // The scrubber finds damage that no client reads, as soon as its interval and rate allow.
 func TestScrubberSettings(t *testing.T) {
+	//test:slow
 	f := func(atLeast, atMost time.Duration, options ...string) {
 		t.Helper()
 		withTopic(t, "isr", options, func(t *testing.T, c *Cluster, w *writer) {

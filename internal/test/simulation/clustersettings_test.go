@@ -230,6 +230,7 @@ func TestLeaderRebalanceSettingInBothLayouts(t *testing.T) {
 
 // Without controlled shutdown, a stopping broker does not wait for the controller to move leadership away.
 func TestControlledShutdownSetting(t *testing.T) {
+	//test:slow
 	for _, enabled := range []bool{true, false} {
 		withBrokerSettings(t, onEveryBroker(fmt.Sprint("controlled.shutdown.enable=", enabled)), func(t *testing.T, c *Cluster) {
 			c.addPlainWriter(t, 3, nil)
@@ -248,6 +249,7 @@ func TestControlledShutdownSetting(t *testing.T) {
 // Acknowledged records survive a power failure of all nodes with the default durability, and with Kafka's flush
 // settings.
 func TestFlushSettingsSurvivePowerFailure(t *testing.T) {
+	//test:slow
 	for _, settings := range [][]string{{"durability=fsync"}, {"durability=os", "log.flush.interval.messages=1"}} {
 		withBrokerSettings(t, onEveryBroker(settings...), func(t *testing.T, c *Cluster) {
 			writers := []*writer{c.addPlainWriter(t, 1, nil), c.addPlainWriter(t, 1, map[string]string{"replication.mode": "chain"})}
@@ -278,6 +280,7 @@ func TestMessageSizeSettingsOnBrokers(t *testing.T) {
 
 // Retention settings from the brokers' files delete old segments on every replica, and never too early.
 func TestRetentionSettingsOnBrokers(t *testing.T) {
+	//test:slow
 	withBrokerSettings(t, onEveryBroker("log.retention.ms=40000", "log.retention.check.interval.ms=1000", "log.segment.delete.delay.ms=0"), func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 1, nil)
 		must(t, w.produce(0))

@@ -209,6 +209,7 @@ func TestLossSurvivesRestarts(t *testing.T) {
 
 // The last live replica serves the committed records after a restart, although it cannot advance the high watermark.
 func TestHighWatermarkSurvivesRestart(t *testing.T) {
+	//test:slow
 	for _, end := range []stopKind{stop, powerCut} {
 		withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 			must(t, replicas[2].stop(), replicas[1].stop())
@@ -221,6 +222,7 @@ func TestHighWatermarkSurvivesRestart(t *testing.T) {
 
 // Five nodes lose power and three return. Every partition has a replica on one of them, and gets a leader.
 func TestPartialReturnAfterPowerFailure(t *testing.T) {
+	//test:slow
 	for _, settings := range []map[string]string{{"min.insync.replicas": "1"}, {"min.insync.replicas": "2"}} {
 		withReplicatedTopic(t, 5, 10, settings, nil, func(c *Cluster, w *writer) {
 			must(t, w.produceAll(2))
@@ -257,7 +259,7 @@ func TestClusterRestoredFromBackups(t *testing.T) {
 
 // One node after the other loses synced data under load, alone or while the whole cluster is down.
 func TestClusterRepairsDataLoss(t *testing.T) {
-	//test:race
+	//test:slow,race
 	for seed := range seeds.Each(t, 6) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3+2*int(seed%2), clusterLog(t))
@@ -277,6 +279,7 @@ func TestClusterRepairsDataLoss(t *testing.T) {
 // Turning unclean.leader.election.enable on takes effect without automatic leader rebalancing, and the longer of the
 // two stale replicas is elected. The complete replica truncates when it returns, long after the election.
 func TestUncleanElectionSettings(t *testing.T) {
+	//test:slow
 	options := []string{"auto.leader.rebalance.enable=false", "unclean.leader.election.interval.ms=5000"}
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, options, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		must(t, replicas[1].stop(), w.produce(0), replicas[2].stop())
@@ -303,6 +306,7 @@ func TestUncleanElectionSettings(t *testing.T) {
 
 // A node starts even if it has only logs of a deleted topic and of replicas that were rebuilt elsewhere.
 func TestReplacedNodeReturnsAfterTopicDeletion(t *testing.T) {
+	//test:slow
 	options := []string{"replica.replacement.delay.ms=10000", "metadata.log.max.record.bytes.between.snapshots=1"}
 	withLastInSync(t, map[string]string{}, options, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		gone := newWriter(c.net, 1, c.rng, c.seeds)

@@ -135,6 +135,7 @@ func TestMinISROneChoosesAvailability(t *testing.T) {
 // A killed leader's files are rolled back unnoticed, and it commits other records. A follower then refuses to truncate until
 // an administrator decides.
 func TestWayOutOfRefusedTruncation(t *testing.T) {
+	//test:slow
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		leader, follower := replicas[0], replicas[1]
 		must(t, replicas[2].stop())

@@ -97,6 +97,7 @@ func (c *Cluster) expectFormatted(t *testing.T, clusterID string, transactionVer
 
 // Directories that kafka-storage format has prepared become one cluster, with the formatted id, users and features.
 func TestDirectoriesFormattedByKafka(t *testing.T) {
+	//test:slow
 	for _, x := range []struct {
 		dir, quorum        string
 		transactionVersion int16

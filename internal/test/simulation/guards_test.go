@@ -53,6 +53,7 @@ func (c *Cluster) expectSettingWarnings(t *testing.T, want ...string) {
 }
 
 func TestStateTopicGuards(t *testing.T) {
+	//test:slow
 	inBothLayouts(t, []string{"http.api.enable=true", "offsets.topic.num.partitions=3"}, func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 1, nil)
 		register := func() {
@@ -128,6 +129,7 @@ func TestDiskLimitOfOneBrokerDeletesNothing(t *testing.T) {
 }
 
 func TestRetentionOfOneBrokerDeletesNothing(t *testing.T) {
+	//test:slow
 	inBothLayouts(t, []string{"log.retention.check.interval.ms=1000", "log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=0"}, func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 1, nil)
 		must(t, w.produce(0))
@@ -173,6 +175,7 @@ func TestRetentionOfOneBrokerDeletesNothing(t *testing.T) {
 
 // This follows "If you are locked out" in docs/operating/guards.md.
 func TestLockoutRecovery(t *testing.T) {
+	//test:slow
 	open := []string{"authorizer.class.name=" + config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true"}
 	withDedicatedControllers(t, 3, 1, func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 1, nil)
@@ -212,6 +215,7 @@ func TestLockoutRecovery(t *testing.T) {
 }
 
 func TestOffsetsRetentionOfOneBrokerExpiresNothing(t *testing.T) {
+	//test:slow
 	for mistyped, wantsOffsets := range map[int]bool{1: true, 2: false} {
 		withNodes(t, []string{"offsets.retention.check.interval.ms=1000"}, func(c *Cluster, w *writer) {
 			for _, n := range c.nodes[:mistyped] {

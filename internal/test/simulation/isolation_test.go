@@ -102,6 +102,7 @@ func TestIsolatedLeaderRedirectsClients(t *testing.T) {
 // Without a controller quorum no other leader can be elected, so a partition whose whole ISR is up stays writable
 // and readable.
 func TestLeadsWithoutQuorum(t *testing.T) {
+	//test:slow
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 5, clusterLog(t))
 		if err = cmp.Or(err, c.AddWriter(1), c.Settle(), c.writers[0].produce(0)); err != nil {

@@ -76,6 +76,7 @@ func TestKeyRotationFailsNoWrite(t *testing.T) {
 
 // The nodes keep the first key in their configuration throughout.
 func TestKeyRotationSurvivesPowerFailureInEveryPhase(t *testing.T) {
+	//test:slow
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		observed, first := c.eavesdrop(), []string{keyOption(clustertls.RandomKey())}
 		must(t, c.add(t, "", first), c.add(t, "10.0.0.1:9092", first), c.add(t, "10.0.0.1:9092", first), c.AddWriter(1), c.Settle())
@@ -95,6 +96,7 @@ func TestKeyRotationSurvivesPowerFailureInEveryPhase(t *testing.T) {
 }
 
 func TestNodesJoinDuringUnfinishedKeyRotation(t *testing.T) {
+	//test:slow
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		must(t, c.secure(c.seeds[0], clustertls.RejectPlain))
 		for _, p := range []clustertls.Phase{clustertls.AcceptNewKey, clustertls.DialNewKey} {

@@ -30,6 +30,7 @@ func (h *healthRun) demoteSlowDisk() *node {
 }
 
 func TestNodeHealthSettings(t *testing.T) {
+	//test:slow
 	expectOff := func(h *healthRun) {
 		h.throughout(2*reactionTime, h.nobodyDemoted(), inSyncAtLeast(3))
 		h.repairAll()

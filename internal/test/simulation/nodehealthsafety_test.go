@@ -78,6 +78,7 @@ func (h *healthRun) checkNothingStale(fault nodeFault, old, other *node) {
 
 // A slow leader is far ahead of its followers, and must let them catch up before it is replaced.
 func TestSlowLeaderHandsOverAcksOneRecords(t *testing.T) {
+	//test:slow
 	f := func(name string, fault nodeFault, isController bool) {
 		t.Run(name, func(t *testing.T) {
 			healthSetup{options: []string{"cluster.balancer=off"}}.run(t, func(h *healthRun) {

@@ -19,6 +19,7 @@ import (
 
 // A replica that is still out lacks committed records, and cannot confirm that the other disk has kept them.
 func TestTwoNodesReturnFromAPowerFailureAfterAStall(t *testing.T) {
+	//test:slow
 	for _, hasRejoined := range []bool{true, false} {
 		for survivor := range 2 {
 			t.Run(fmt.Sprintf("rejoined=%t/survivor=%d", hasRejoined, survivor), func(t *testing.T) {
@@ -51,6 +52,7 @@ func TestTwoNodesReturnFromAPowerFailureAfterAStall(t *testing.T) {
 }
 
 func TestNoThrottleKeepsAReplicaOutAfterAPassingFault(t *testing.T) {
+	//test:slow
 	byHand := func(h *healthRun, n *node) func() {
 		h.setDefault("cluster.demoted", fmt.Sprint(h.ids[n]))
 		return func() { h.setDefault("cluster.demoted", "") }
@@ -108,6 +110,7 @@ func TestThirdReplicaLeadsAcrossACut(t *testing.T) {
 func cutFromOther(h *healthRun, n *node) func() { return h.cutBetween(n.name, h.others[1].name) }
 
 func TestPausedNodeReturnsAlthoughDialsAreSlow(t *testing.T) {
+	//test:slow
 	f := func(name string, delay func(context.Context)) {
 		t.Run(name, func(t *testing.T) {
 			var isSlow atomic.Bool

@@ -102,6 +102,7 @@ func TestRehearsalOnlyReads(t *testing.T) {
 }
 
 func TestReclaimAfterAMistakenRestore(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, withCleaner(backupOften), func(c *tieredCluster) {
 		defer c.stopAlone()
 		t, ctx, id := c.t, context.Background(), c.nodes[0].current.broker.ClusterID()

@@ -12,6 +12,7 @@ import (
 // learns of that epoch. When that replica becomes the leader, a follower whose log ends in the missing epoch
 // truncates and catches up, although its records were committed.
 func TestFollowerReturnsToCompactedEpoch(t *testing.T) {
+	//test:slow
 	options := []string{"log.cleaner.backoff.ms=1000", "log.cleaner.dedupe.buffer.size=2000000", "auto.leader.rebalance.enable=false"}
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, options, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		w.put(t, "kept=1")
@@ -31,6 +32,7 @@ func TestFollowerReturnsToCompactedEpoch(t *testing.T) {
 // The checksum of a batch does not cover its leader epoch. If recovery finds an epoch that the controller never
 // assigned, the partition still gets a leader, and the batch is repaired.
 func TestCorruptLeaderEpochAfterCrash(t *testing.T) {
+	//test:slow
 	for _, at := range []int64{inLeaderEpoch - 2, inLeaderEpoch} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {
 			withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {

@@ -148,7 +148,7 @@ func TestRestoreOfCompactedTopics(t *testing.T) {
 // An application counts its input, as Kafka Streams does. Whenever the cluster is lost, the restored count includes all input
 // below the restored offset.
 func TestRestoredStateIsNeverBehindTheOffsets(t *testing.T) {
-	//test:race
+	//test:slow,race
 	withTiering(t, seeds.One(t), 3, withCleaner("remote.storage.backup.interval.ms=20000"), func(c *tieredCluster) {
 		defer c.stopAlone()
 		t, input := c.t, c.addTopic(1)

@@ -57,6 +57,7 @@ func (c *Cluster) rollWith(t *testing.T, w *writer, settings ...string) {
 }
 
 func TestInterBrokerListenerChangesByRollingRestart(t *testing.T) {
+	//test:slow
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		issue, observed := certificateAuthority(t), c.eavesdrop()
 		for i := range 3 {
@@ -97,6 +98,7 @@ func TestControllerListenerIsAddedByRollingRestart(t *testing.T) {
 
 // A cluster that replicates over its controller listener moves only when the inter-broker listener works, and never back.
 func TestMoveToInterBrokerListener(t *testing.T) {
+	//test:slow
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		issue, observed, logs := certificateAuthority(t), c.eavesdrop(), new(logCapture)
 		for i := range 3 {
@@ -220,6 +222,7 @@ func TestNewNodeRejectsAmbiguousInterBrokerListener(t *testing.T) {
 
 // Records stay on a controller listener that was added to encrypt them, and a broker without one can still follow and lead.
 func TestStrongerControllerListenerCarriesReplication(t *testing.T) {
+	//test:slow
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		issue, observed := certificateAuthority(t), c.eavesdrop()
 		for i := range 3 {

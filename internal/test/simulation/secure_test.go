@@ -133,6 +133,7 @@ func keyOption(key []byte) string { return "cluster.key=" + base64.StdEncoding.E
 // An eavesdropper can read records until the cluster is secured, and never sees the cluster key. From then on, a
 // node needs the key. Reverting to plaintext discards the key.
 func TestSecuringClusterStopsEavesdropping(t *testing.T) {
+	//test:slow
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		observed := c.eavesdrop()
 		must(t, c.add(t, "", nil), c.add(t, "10.0.0.1:9092", nil), c.add(t, "10.0.0.1:9092", nil), c.AddWriter(1), c.Settle())
@@ -203,7 +204,7 @@ func TestIsolatedSecuredNodeStopsPromptly(t *testing.T) {
 // The cluster is repeatedly secured and reverted while nodes crash and links are cut. No node is locked out, and no
 // record is lost.
 func TestSecuringSurvivesRandomFaults(t *testing.T) {
-	//test:race
+	//test:slow,race
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3, clusterLog(t))
@@ -321,6 +322,7 @@ func TestUnauthenticatedListenerIsNotForNodes(t *testing.T) {
 // Nodes authenticate to each other when they bootstrap a cluster, join it or restart together, and again when their
 // SASL sessions expire.
 func TestNodeLoginSettings(t *testing.T) {
+	//test:slow
 	f := func(mechanism string, as func(user, password string) sasl.Mechanism, settings ...string) {
 		withNetwork(t, func(t *testing.T, c *Cluster) {
 			options := func(password string) []string {

@@ -89,6 +89,7 @@ func (p *leaderAcks) expectLoss(fault nodeFault, lasts, atMost time.Duration) {
 }
 
 func TestLeaderThatMayBeReplacedAcknowledgesOnlyCommittedRecords(t *testing.T) {
+	//test:slow
 	const halfSecond = 510 * time.Millisecond // The last fetch may be on its way when the link is cut.
 	f := func(name string, s leaderAcksSetup, fault nodeFault, lasts, atMost time.Duration) {
 		s.run(t, name, func(p *leaderAcks) { p.expectLoss(fault, lasts, atMost) })
@@ -113,6 +114,7 @@ func TestAcksOneAsAllLosesNothing(t *testing.T) {
 }
 
 func TestFaultOfFollowerDoesNotSlowAcksOne(t *testing.T) {
+	//test:slow
 	f := func(name string, s leaderAcksSetup, fault nodeFault) {
 		s.run(t, name, func(p *leaderAcks) {
 			p.inject(fault, p.others[1])

@@ -103,6 +103,7 @@ func TestSessionSettings(t *testing.T) {
 // If automatic leader rebalancing is enabled, leadership returns to the preferred replicas at the configured
 // interval.
 func TestRebalanceSettings(t *testing.T) {
+	//test:slow
 	preferred := func(m *wire.MetadataResponse) bool {
 		return len(m.Brokers) == 3 && !slices.ContainsFunc(m.Topics[0].Partitions, func(p wire.MetadataResponsePartition) bool {
 			return p.LeaderID != p.ReplicaNodes[0]
@@ -134,6 +135,7 @@ func TestRebalanceSettings(t *testing.T) {
 
 // With a dedicated inter-broker listener, nodes can join (cluster.join) only through that listener.
 func TestNodeListenerSettings(t *testing.T) {
+	//test:slow
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		add := func(join string) *node {
@@ -215,6 +217,7 @@ func TestControllerSettings(t *testing.T) {
 
 // The replicas of a node that stays down are rebuilt on other nodes after the configured delay, and not before.
 func TestReplacementSettings(t *testing.T) {
+	//test:slow
 	timeToRebuild := func(limit time.Duration, options ...string) (after time.Duration) {
 		withNodes(t, options, func(c *Cluster, w *writer) {
 			if err := c.add(t, c.seeds[0], options); err != nil {

@@ -42,6 +42,7 @@ func TestReturningNodeDeletesItsStraysAndRegainsItsShare(t *testing.T) {
 // The node has the topic's creation only in its metadata log, and learns of the deletion only from a snapshot. If the other
 // voters have restarted, it cannot tell that from a restore of their backups, and keeps the logs.
 func TestTopicDeletedWhileDownLeavesNoStrays(t *testing.T) {
+	//test:slow
 	for _, othersRestart := range []bool{false, true} {
 		withNodes(t, nil, func(c *Cluster, w *writer) {
 			restartOthers := func() {

@@ -215,7 +215,7 @@ var tieredSeeds = flag.Int("tiered", 4, "number of seeds for the simulations of 
 // responses, completes writes late and corrupts bytes. Every replica must serve every acknowledged record, and the store
 // must end up with all records and nothing else.
 func TestTieredTopicsSurviveRandomFaults(t *testing.T) {
-	//test:race
+	//test:slow,race
 	for seed := range seeds.Each(t, *tieredSeeds) {
 		withTiering(t, seed, 3, []string{fmt.Sprint("follower.fetch.last.tiered.offset.enable=", seed%2 == 0)}, func(c *tieredCluster) {
 			c.addTopic(2, "remote.upload.interval.ms=7000").deletesRecords = true
@@ -245,7 +245,7 @@ func TestTieredTopicsSurviveRandomFaults(t *testing.T) {
 
 // Segments hold one or two batches here, so most transactions have their marker in a later segment, in either tier.
 func TestTieredTransactionsAreAtomic(t *testing.T) {
-	//test:race
+	//test:slow,race
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
 			x := &transactor{writer: c.addTopic(2, "internal.segment.bytes=200")}
@@ -272,6 +272,7 @@ func TestTieredTransactionsAreAtomic(t *testing.T) {
 }
 
 func TestStoreOutageBlocksOnlyRemoteReads(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{"remote.fetch.max.wait.ms=2000", "remote.list.offsets.request.timeout.ms=3000"}, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(2)
 		c.fill(w, 20)
@@ -393,6 +394,7 @@ func (c *tieredCluster) replicasOf(w *writer) (nodes []*node) {
 // All replicas lose their disks, as in a restore. The partition continues from the store with its offsets, leader
 // epochs and producers, and aborts the transaction whose marker was not uploaded.
 func TestEmptyLeaderContinuesFromRemoteStorage(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 4, []string{onlyVoter}, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1, "unclean.leader.election.enable=true", "remote.upload.interval.ms=5000")
 		x := &transactor{writer: c.addTopic(1, "unclean.leader.election.enable=true", "internal.segment.bytes=100")}
@@ -533,6 +535,7 @@ func TestRemoteRetentionAndIdlePartitions(t *testing.T) {
 
 // A node that is down while tiering is disabled and enabled again must not rely on what it uploaded before.
 func TestDisablingAndDeletingRemoveTheObjects(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, w, deleted := c.t, c.addTopic(1, "local.retention.bytes=40000", "remote.upload.interval.ms=30000"), c.addTopic(2)
 		c.fill(w, 40)
@@ -686,6 +689,7 @@ func TestTrimmerEvictsUploadedSegmentsFirst(t *testing.T) {
 
 // Replicas move between log directories while their segments are evicted, and power failures interrupt the moves.
 func TestTieredReplicasMoveBetweenLogDirs(t *testing.T) {
+	//test:slow
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, []string{"log.dirs=/data,/second"}, func(c *tieredCluster) {
 			t, w := c.t, c.addTopic(1, "local.retention.bytes=30000")

@@ -27,6 +27,7 @@ func TestUploadBacklogDoesNotTakeNewPartitionsOffline(t *testing.T) {
 // The location is taken over while a step waits for the throttle. The rest of that step must not write a start marker,
 // because the new owner would delete the records below it.
 func TestFormerOwnerWritesNoStartMarker(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{copyRate + "=1"}, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1)
 		c.fill(w, 40)

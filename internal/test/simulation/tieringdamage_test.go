@@ -38,6 +38,7 @@ func (c *tieredCluster) changeObject(key string, change func([]byte) []byte) (re
 
 // Objects are damaged while the replicas have their records. Each is found before an eviction, named, replaced and deleted.
 func TestDamagedObjectsAreUploadedAgain(t *testing.T) {
+	//test:slow
 	for option, damageBatches := range map[string]func([]byte) []byte{"true": flipMiddleBit, "false": cutInHalf} {
 		withTiering(t, seeds.One(t), 3, []string{"remote.storage.read.back.enable=" + option}, func(c *tieredCluster) {
 			t, w := c.t, c.addTopic(1, "local.retention.bytes=", "remote.upload.interval.ms=5000")
@@ -74,6 +75,7 @@ func TestDamagedObjectsAreUploadedAgain(t *testing.T) {
 
 // The leader has evicted records whose object is then damaged. A follower that was down still has them.
 func TestFollowerUploadsTheLastCopyAgain(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1, "local.retention.bytes=", "remote.upload.interval.ms=5000")
 		c.fill(w, 20)
@@ -108,6 +110,7 @@ func (s *denyingStore) Get(ctx context.Context, key string, offset, limit int64)
 
 // Clients retry a failed remote read silently, so the node reports it. Their retries must not become a stream of downloads.
 func TestFailingRemoteReadsAreReported(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{noBackups}, func(c *tieredCluster) {
 		t, store := c.t, &denyingStore{Store: c.store}
 		c.useStore(store)
@@ -176,6 +179,7 @@ func TestLostObjectHoldsBackOnlyUndecidedTransactions(t *testing.T) {
 // All replicas have evicted the records, and then every manifest is deleted or damaged. Each segment holds one batch, so each
 // transaction ends in another segment than it began.
 func TestLostManifestsAreRebuilt(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, x := c.t, &transactor{writer: c.addTopic(1, "internal.segment.bytes=100")}
 		must(t, x.begin(), x.transact(true), x.transact(false), x.transact(true), x.transact(false), x.transact(true))
@@ -208,6 +212,7 @@ func TestLostManifestsAreRebuilt(t *testing.T) {
 
 // A manifest cannot be rebuilt from damaged batches. The leader names both objects and keeps what is left.
 func TestSegmentWithoutManifestAndIntactBatchesIsNamed(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, store := c.t, &denyingStore{Store: c.store}
 		c.useStore(store)

@@ -69,6 +69,7 @@ func TestLostObjectsAreReported(t *testing.T) {
 // A wiped replica copies only what its leader has locally or, with KIP-1023, has not uploaded. It does not need the store
 // for that, and then knows the leader epochs and the producers of the whole log.
 func TestWipedReplicaCopiesOnlyTheLocalTail(t *testing.T) {
+	//test:slow
 	for mode, lastTiered := range map[string]bool{"isr": false, "chain": true} {
 		withTiering(t, seeds.One(t), 3, []string{fmt.Sprint("follower.fetch.last.tiered.offset.enable=", lastTiered)}, func(c *tieredCluster) {
 			t, w := c.t, c.addTopic(1, "local.retention.bytes=40000", "replication.mode="+mode)
@@ -100,6 +101,7 @@ func TestWipedReplicaCopiesOnlyTheLocalTail(t *testing.T) {
 // The directory of a file:// store is unmounted while the owner lease is valid, and stays so across a restart. The empty
 // mount point must get no objects, so that no segment is evicted into it.
 func TestUnmountedDirectoryGetsNoUploads(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, shared := c.t, vfs.NewMem()
 		c.useStore(objstore.NewDirectory(shared, "/archive"))

@@ -127,6 +127,7 @@ func TestBacklogIsUploadedInParallel(t *testing.T) {
 // A segment's manifest waits for that of the previous segment. If the leader changes meanwhile, the new leader may delete the
 // waiting batches as an abandoned upload, so the old leader must not complete them.
 func TestDeposedLeaderCompletesNoWaitingUpload(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t := c.t
 		c.useOrderedStore(func(ctx context.Context, s catalog.Segment) error {

@@ -114,6 +114,7 @@ func TestCopyOfAClusterChangesNothing(t *testing.T) {
 // A copy of an idle cluster cannot be told from the original. Once both are used, only one keeps the store, however its
 // requests fail.
 func TestOnlyOneOfTwoEqualClustersKeepsWriting(t *testing.T) {
+	//test:slow
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
 			t := c.t
@@ -175,6 +176,7 @@ func TestNewClusterWithTheSameIDChangesNothing(t *testing.T) {
 
 // A cluster that is rolled back looks like a copy, until the operator deletes the terms.
 func TestRolledBackClusterWaitsForTheOperator(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{noBackups}, func(c *tieredCluster) {
 		t, w, other := c.t, c.addTopic(1), c.addTopic(1)
 		c.fill(w, 20)
@@ -199,6 +201,7 @@ func TestRolledBackClusterWaitsForTheOperator(t *testing.T) {
 
 // The metadata keeps nothing of remote storage after the last tiered topic, and the cluster can still use the location again.
 func TestLocationIsReusedAfterTheLastTopic(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1)
 		c.fill(w, 20)
@@ -218,6 +221,7 @@ func TestLocationIsReusedAfterTheLastTopic(t *testing.T) {
 // A directory that is not mounted looks empty. If the last tiered topic is deleted meanwhile, the cluster must remember its
 // term, because the directory still holds it.
 func TestTermOutlivesAnUnmountedLocation(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, ctx, w := c.t, c.t.Context(), c.addTopic(1)
 		c.fill(w, 20)
@@ -260,6 +264,7 @@ func (s *lateTermStore) Put(ctx context.Context, key string, body objstore.Body)
 
 // The write of a term lands after the last tiered topic is gone and the metadata has forgotten the term.
 func TestLateTermDoesNotLockTheClusterOut(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, s := c.t, &lateTermStore{Store: c.store}
 		s.isLate.Store(true)
@@ -286,6 +291,7 @@ func TestLateTermDoesNotLockTheClusterOut(t *testing.T) {
 
 // With dedicated controllers, the node that backs up the metadata and begins the terms has no partitions.
 func TestDedicatedControllerReportsBackupsAndBeginsTerms(t *testing.T) {
+	//test:slow
 	withDedicatedControllers(t, 3, 1, func(t *testing.T, cluster *Cluster) {
 		c := &tieredCluster{cluster, t, faultystore.New(1)}
 		must(t, stopAll(c.nodes, stop))

@@ -109,6 +109,7 @@ func TestStaleLeaderContinuesFromRemoteStorage(t *testing.T) {
 // Uploads land only after an unclean election has assigned their offsets again. No replica may serve their records. They
 // stay for remote.storage.aside.retention.ms, even below the log start offset, and then until every replica has dropped them.
 func TestDroppedSegmentsAreSetAside(t *testing.T) {
+	//test:slow
 	withStaleReplica(t, []string{"remote.storage.aside.retention.ms=900000"}, func(c *tieredCluster, w *writer, replicas []*node, common int) {
 		t := c.t
 		dropped := slices.DeleteFunc(c.segmentKeys(w), func(key string) bool { s, _ := segmentOfKey(key); return int(s.End) <= common })
@@ -154,6 +155,7 @@ func (c *tieredCluster) keepOnly(w *writer, n *node) {
 }
 
 func TestOnlyReplicaContinuesFromRemoteStorage(t *testing.T) {
+	//test:slow
 	for _, how := range []dataLoss{shortenSegment, deleteLastSegment, rollBackSnapshot, deletePartitionDirectory, wipeDisk} {
 		t.Run(how.String(), func(t *testing.T) {
 			withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {

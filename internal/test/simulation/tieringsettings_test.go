@@ -15,6 +15,7 @@ import (
 )
 
 func TestCopyLagAndCopyDisableSettings(t *testing.T) {
+	//test:slow
 	options := []string{"log.remote.copy.lag.ms=60000", "log.remote.copy.lag.bytes=80000", "log.local.retention.bytes=100000", "remote.log.manager.task.interval.ms=2000"}
 	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		t := c.t
@@ -56,6 +57,7 @@ func TestCopyLagAndCopyDisableSettings(t *testing.T) {
 }
 
 func TestRemoteThrottleSettings(t *testing.T) {
+	//test:slow
 	options := []string{"remote.log.manager.copy.max.bytes.per.second=1000", "remote.log.manager.fetch.max.bytes.per.second=2000"}
 	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1)

@@ -111,6 +111,7 @@ func (c *Cluster) pickFollower(t *testing.T, w *writer) *node {
 // A replica that misses a tombstone, for whatever reason, does not keep the deleted key. While it is absent, the
 // other replicas can still remove the tombstone.
 func TestMissedTombstones(t *testing.T) {
+	//test:slow
 	start := func(t *testing.T, n *node) {
 		n.start(2)
 		must(t, n.await())
@@ -215,6 +216,7 @@ func TestSlowRebuildFinishes(t *testing.T) {
 // A replica is repaired from replicas that have compacted much more, or much less. No deleted key comes back, and no
 // live key is lost.
 func TestRepairFromDifferentlyCompactedReplicas(t *testing.T) {
+	//test:slow
 	for _, victimCompacts := range []bool{false, true} {
 		t.Run(fmt.Sprint(victimCompacts), func(t *testing.T) {
 			withCompactedTopic(t, "isr", nil, func(t *testing.T, c *Cluster, w *writer) {

@@ -14,6 +14,7 @@ func during(fromMillis, toMillis int) period {
 // A leader acknowledges without its first successor, which is cut off, and then has a fault of its own. Node 1 is the
 // controller, so its successor knows the lags only from other nodes.
 func TestLaggingFollowerDoesNotReplaceItsLeader(t *testing.T) {
+	//test:slow
 	f := func(replicas, leader int, second twinFaultKind, lasts time.Duration, atMost int) {
 		t.Helper()
 		const first, later = 3 * time.Second, 4700 * time.Millisecond
@@ -38,6 +39,7 @@ func TestLaggingFollowerDoesNotReplaceItsLeader(t *testing.T) {
 
 // Node 2 leads, and is cut off for less than a session. The only replica that could take over is on node 3, and lacks records.
 func TestShortCutElectsNoReplicaThatLacksRecords(t *testing.T) {
+	//test:slow
 	f := func(name string, s twinSchedule, faults ...twinFault) {
 		t.Run(name, func(t *testing.T) {
 			s.racks, s.replicationMode, s.faults = "abcde", "isr", faults
@@ -58,6 +60,7 @@ func TestShortCutElectsNoReplicaThatLacksRecords(t *testing.T) {
 
 // The controller goes on granting leases on the smaller side of a cut, until it misses its majority.
 func TestLeaderThatIsCutOffWithTheControllerStopsAcknowledging(t *testing.T) {
+	//test:slow
 	s := twinSchedule{racks: "abcde", replicas: 3, minISR: 2, replicationMode: "isr"}
 	for node := range 2 {
 		for peer := 2; peer < 5; peer++ {
@@ -88,6 +91,7 @@ func TestObserverStartsAlthoughDNSIsSlow(t *testing.T) {
 }
 
 func TestHungLeaderAddsItsSuccessorToTheISR(t *testing.T) {
+	//test:slow
 	s := twinSchedule{racks: "abca", replicas: 2, minISR: 2, replicationMode: "isr", placesDescending: true, faults: []twinFault{
 		{twinKill, 1, 0, period{3800 * time.Millisecond, 8500 * time.Millisecond}}, {twinHungDisk, 2, 0, period{5300 * time.Millisecond, 38 * time.Second}},
 	}}
@@ -98,6 +102,7 @@ func TestHungLeaderAddsItsSuccessorToTheISR(t *testing.T) {
 
 // The controller is paused, so its successor learns of the stall only after its end, and demotes no broker.
 func TestStalledReplicaRejoinsUnderAThrottle(t *testing.T) {
+	//test:slow
 	s := twinSchedule{racks: "abab", replicas: 4, minISR: 2, replicationMode: "isr", throttled: true, faults: []twinFault{
 		{twinHungDisk, 2, 0, period{3700 * time.Millisecond, 9800 * time.Millisecond}}, {twinPause, 0, 0, period{4200 * time.Millisecond, 14300 * time.Millisecond}},
 	}}
@@ -107,6 +112,7 @@ func TestStalledReplicaRejoinsUnderAThrottle(t *testing.T) {
 }
 
 func TestBrieflyFencedReplicaRejoinsUnderAThrottle(t *testing.T) {
+	//test:slow
 	f := func(name string, s twinSchedule, faults ...twinFault) {
 		s.replicationMode, s.throttled, s.faults = "isr", true, faults
 		if o := s.run(t, seeds.One(t), true); len(o.defects) > 0 {

@@ -198,6 +198,7 @@ func TestUndeleteAbortsOpenTransactions(t *testing.T) {
 }
 
 func TestDeletedTopicsGiveWay(t *testing.T) {
+	//test:slow
 	f := func(name string, fill func(o *operator, used int64)) {
 		t.Run(name, func(t *testing.T) {
 			withRacks(t, "- - -", keepDeleted("cluster.balancer=off"), func(o *operator) {

@@ -133,6 +133,7 @@ func hangDisk(n *node) func() {
 // A broker that cannot write gives up its leaderships and leaves every ISR long before
 // replica.lag.time.max.ms, gets no new replicas, and rejoins when its disk has recovered.
 func TestUnwritableDisk(t *testing.T) {
+	//test:slow
 	f := func(name, mode string, fault diskFault, state health.DirState, onController bool, within time.Duration) {
 		t.Run(name+"/"+mode, func(t *testing.T) {
 			withTopic(t, mode, nil, func(t *testing.T, c *Cluster, w *writer) {
@@ -228,6 +229,7 @@ func TestAllDisksFull(t *testing.T) {
 // Unless it is demoted, a broker stays in the ISR as long as one small sync takes less than log.dir.stall.timeout.ms.
 // With a slower disk it leaves the ISR once, and does not rejoin between two syncs.
 func TestSlowDisk(t *testing.T) {
+	//test:slow
 	f := func(name string, slowAfter time.Duration, options []string, wantChanges int) {
 		t.Run(name, func(t *testing.T) {
 			withTopic(t, "isr", options, func(t *testing.T, c *Cluster, w *writer) {
