@@ -279,13 +279,13 @@ func (w *Writer) head(now time.Time, m *Message) {
 
 func (w *Writer) directHead(now time.Time, m *Message, from string) {
 	h, isStore := m.Holding(), !m.isFromProducer(from)
-	if isStore && (h.Start >= h.End || w.hasExpired(m.Age)) {
-		// Stores must not keep reminding each other of a partition that has expired.
-		if p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]; p == nil || p.fetchEnd == 0 && len(p.held.Gaps) == 0 {
-			return
-		}
+	p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]
+	// Stores must not keep reminding each other of a partition that has expired, so such a head does not count as a mention.
+	if isExpired := isStore && (h.Start >= h.End || w.hasExpired(m.Age)); !isExpired {
+		p = w.find(m)
+	} else if p != nil && p.fetchEnd == 0 && len(p.held.Gaps) == 0 {
+		return
 	}
-	p := w.find(m)
 	if p == nil {
 		return
 	}
