@@ -65,6 +65,7 @@ func (g *positionsGroup) refreshProducers(ctx context.Context) error {
 		return err
 	}
 	for r, settings := range found {
+		g.producers[r.Name] = nil
 		if len(settings) == 1 && settings[0].Value != nil && *settings[0].Value != "" {
 			g.producers[r.Name] = strings.Split(*settings[0].Value, ",")
 		}
@@ -110,13 +111,19 @@ func (g *positionsGroup) offsetsAt(ctx context.Context, at time.Time, topic stri
 
 // begin commits the start of the subscribed topics that are new to the group.
 func (g *positionsGroup) begin(ctx context.Context, since map[string]time.Time) error {
-	for topic := range g.producers {
-		at := cmp.Or(since[topic], since[""])
+	for topic, producers := range g.producers {
+		at := since[topic]
+		if len(producers) > 0 {
+			at = cmp.Or(at, since[""])
+		}
 		if at.IsZero() || g.begun[topic] > 0 || g.reset == Earliest {
 			continue
 		}
 		start, err := g.offsetsAt(ctx, at, topic)
-		if err == nil {
+		if len(producers) == 0 { // An empty topic may await its first producer. Other offsets are those of Kafka consumers.
+			maps.DeleteFunc(start, func(_ model.Partition, first model.Offset) bool { return first > 0 })
+		}
+		if err == nil && len(start) > 0 {
 			err = g.admin.Commit(ctx, g.group, start)
 		}
 		if err != nil && !errors.Is(err, wire.UnknownTopicOrPartition) {
