@@ -33,19 +33,20 @@ type Options struct {
 // Outbox is a durable producer's persistent state: its identity and a log of unacknowledged records. A record is
 // logged before it is published, so that its sequence is not reused after a restart.
 type Outbox struct {
-	opts   Options
-	id     identity
-	lock   io.Closer
-	log    *commitlog.Log
-	build  *record.Builder
-	buffer []byte
+	opts    Options
+	id      identity
+	lock    io.Closer
+	log     *commitlog.Log
+	build   *record.Builder
+	buffer  []byte
+	savedAt time.Time
 }
 
 // identity is the content of the identity file.
 type identity struct {
 	Topic   string `json:"topic"`
 	Address string `json:"address"`
-	// First is the offset of the first record that was unacknowledged at Close. The log may start earlier, because it
+	// First is the offset of the first record that was unacknowledged at the last save. The log may start earlier, because it
 	// deletes whole segments.
 	First model.Offset `json:"first"`
 	// Base is the offset of the address's record 0.
@@ -60,6 +61,7 @@ type identity struct {
 const (
 	identityFile     = "producer.json"
 	maxIdentityBytes = 1 << 30
+	saveInterval     = time.Second
 	outboxLog        = "records"
 	outboxSegment    = 16 << 20
 	outboxBatch      = 1 << 20 // Bytes of content in a batch, unless one record is larger.
@@ -166,6 +168,7 @@ func (o *Outbox) changeAddress() {
 
 // save writes the identity file, which must not name records that a power failure can take.
 func (o *Outbox) save() (err error) {
+	o.savedAt = o.opts.Now()
 	if err := o.log.Sync(); err != nil {
 		return err
 	}
@@ -224,12 +227,21 @@ func (o *Outbox) write() (err error) {
 	return err
 }
 
-// DeleteAcked deletes acknowledged records. Only whole segments are deleted, so some are published again after a crash,
-// and stores drop the duplicates.
+// DeleteAcked deletes acknowledged records. Only whole segments go, so it also saves their end now and then: after a crash,
+// the producer may get a new address, under which stores cannot recognize duplicates.
 func (o *Outbox) DeleteAcked(end uint64) {
-	first := o.id.Base + model.Offset(end)
-	if first < o.log.Start()+1 || first > o.log.End() {
-		return
+	err := o.deleteBefore(o.id.Base + model.Offset(end))
+	if err == nil && o.log.Start() > o.id.First && o.opts.Now().Sub(o.savedAt) >= saveInterval {
+		err = o.save()
+	}
+	if err != nil {
+		o.opts.Log.Warn("cannot delete acknowledged records from the producer's log", "err", err)
+	}
+}
+
+func (o *Outbox) deleteBefore(first model.Offset) error {
+	if first <= o.log.Start() || first > o.log.End() {
+		return nil
 	}
 	err := o.log.SetStart(first)
 	if err == nil {
@@ -238,9 +250,7 @@ func (o *Outbox) DeleteAcked(end uint64) {
 	if err == nil {
 		_, err = o.log.DeleteExpired(o.opts.Now(), 0)
 	}
-	if err != nil {
-		o.opts.Log.Warn("cannot delete acknowledged records from the producer's log", "err", err)
-	}
+	return err
 }
 
 // Close saves the state of the producer, which has stopped. If that has found a rollback, its successor gets a new address.
