@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // retentionRetryInterval is the delay before a partition is checked again if retention was due but could delete
@@ -35,7 +36,9 @@ func (l *Logs) retain(now time.Time) {
 
 // retainOne applies retention to a partition's oldest log.
 func (l *Logs) retainOne(now time.Time, p *Partition, log *piece) {
-	r := commitlog.Retention{Age: l.opts.Age, Limit: log.storedEnd()}
+	if l.opts.Age > 0 {
+		l.apply(now, p, log, commitlog.Retention{Age: l.opts.Age, Limit: l.ageLimit(now, p, log)})
+	}
 	if l.opts.Bytes > 0 {
 		left := l.opts.Bytes
 		for _, later := range p.pieces() {
@@ -43,8 +46,25 @@ func (l *Logs) retainOne(now time.Time, p *Partition, log *piece) {
 				left -= later.Size()
 			}
 		}
-		r.Bytes, r.All = left, left <= 0
+		l.apply(now, p, log, commitlog.Retention{Bytes: left, All: left <= 0, Limit: log.storedEnd()})
 	}
+}
+
+// ageLimit returns how far a log's own timestamps decide. Repaired records have theirs in another log, and may be younger.
+func (l *Logs) ageLimit(now time.Time, p *Partition, log *piece) model.Offset {
+	limit := log.storedEnd()
+	for _, x := range p.pieces() {
+		if x == log || x.Start() >= limit {
+			continue
+		}
+		if young, err := x.OffsetForTime(now.Add(-l.opts.Age).UnixMilli()); err == nil && young.Offset != model.NoOffset {
+			limit = min(limit, young.Offset)
+		}
+	}
+	return limit
+}
+
+func (l *Logs) apply(now time.Time, p *Partition, log *piece, r commitlog.Retention) {
 	err := l.dir.WithReserve(func() error { return log.RollExpired(now, r) })
 	if err == nil {
 		err = l.delete(now, p, log, r)
