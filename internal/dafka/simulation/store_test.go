@@ -241,7 +241,7 @@ func (s *store) damage() {
 		return
 	}
 	if strings.HasSuffix(name, ".log") {
-		s.excuse(files, name)
+		maps.DeleteFunc(s.disk.intact, func(r record, _ bool) bool { return bytes.Contains(data, []byte(r.content+"\x00")) })
 	}
 	s.log().Info("damaging", "file", name)
 	f, err := s.disk.OpenWrite(name)
@@ -255,17 +255,6 @@ func (s *store) damage() {
 		_, _ = f.WriteAt([]byte{data[at] ^ 1<<w.rng.IntN(8)}, int64(at)) // A full disk may refuse that.
 	}
 	w.must(f.Close())
-}
-
-// excuse allows the store to lose the records of a segment. After a crash, recovery also sets the log's later ones aside.
-func (s *store) excuse(files []string, segment string) {
-	for _, name := range files {
-		if path.Dir(name) == path.Dir(segment) && name >= segment {
-			data, err := vfs.ReadFile(s.disk, name, 1<<20)
-			s.w.must(err)
-			maps.DeleteFunc(s.disk.intact, func(r record, _ bool) bool { return bytes.Contains(data, []byte(r.content+"\x00")) })
-		}
-	}
 }
 
 func (s *store) logFiles() (names []string) {

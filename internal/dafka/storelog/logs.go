@@ -176,6 +176,9 @@ func (l *Logs) reopen(e *entry, r *datadir.Recovery) error {
 	}
 	p, x := l.partitionOf(e), newPiece(log, e.name, e.first)
 	p.add(x)
+	if len(x.Damaged()) > 0 { // No acknowledgement may cover what recovery has found missing.
+		l.locateDamage(p, x)
+	}
 	if end := log.End(); end > log.Start() {
 		if batches, _ := l.NewReader().read(p, x, uint64(end-1), uint64(end)); len(batches) > 0 {
 			x.newest.Store(batches[0].MaxTimestamp())
@@ -209,7 +212,7 @@ func (l *Logs) openExisting(dir string, o commitlog.Options) (*commitlog.Log, er
 }
 
 func (l *Logs) options() commitlog.Options {
-	o := commitlog.Options{SegmentBytes: l.opts.SegmentBytes, KeepStart: true, Events: l.logEvent}
+	o := commitlog.Options{SegmentBytes: l.opts.SegmentBytes, KeepStart: true, SyncsBeforeRoll: l.opts.Sync, Events: l.logEvent}
 	if l.opts.Age > 0 {
 		// Otherwise a low-volume partition would keep its records for a week.
 		o.SegmentAge = max(l.opts.Age/8, time.Minute)

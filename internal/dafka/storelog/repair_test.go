@@ -142,3 +142,15 @@ func TestDeletedLogGetsNoAppend(t *testing.T) {
 		}
 	}
 }
+
+// No recovery point covers these segments, so nothing but the later ones shows that the first was once complete.
+func TestShortenedSegmentCostsNoLaterOne(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true, SegmentBytes: 2000}), part("a", "P")
+	h.append(run(p, 0, 10), run(p, 10, 10), run(p, 20, 10))
+	f, err := h.mem.OpenWrite("/store/a-0/" + commitlog.FileName(0, ".log"))
+	h.ok(err)
+	h.ok(errors.Join(f.Truncate(100), f.Close()))
+	h = h.reopenOn(h.mem.KillClone())
+	h.expectGaps(p, rfc46.Span(0, 10))
+	h.expect(p, 0, 10, 30)
+}

@@ -91,9 +91,9 @@ type Log struct {
 	rebuilt atomic.Bool
 	// cleanedAtOpen is Options.CleanedTo, and generationAtOpen is the generation of Options.RecoveryPoint.
 	cleanedAtOpen model.Offset
-	// replicated and mirrored are [Options.Replicated] and [Options.Mirrored].
-	replicated, mirrored bool
-	generationAtOpen     int64
+	// These are the [Options] of the same names.
+	replicated, mirrored, syncsBeforeRoll bool
+	generationAtOpen                      int64
 
 	// copiedTime is from Options.CopiedPoint.
 	copiedTime timeRecord
@@ -475,6 +475,11 @@ func (l *Log) rollTo(base model.Offset) error {
 		return err
 	}
 	l.releasePreallocation(old)
+	if l.syncsBeforeRoll {
+		if err := l.Sync(); err != nil {
+			return err
+		}
+	}
 	if len(l.unwrittenSnapshots()) >= maxUnwrittenSnapshots {
 		if err := l.WriteSnapshots(); err != nil {
 			return err

@@ -46,7 +46,7 @@ func newOpener(fs vfs.FS, dir string, opts Options) *opener {
 	opts.setDefaults()
 	l := &Log{fs: fs, dir: dir, cleanedAtOpen: max(0, opts.CleanedTo), generationAtOpen: opts.RecoveryPoint.Generation}
 	l.opts = settings{opts.segmentSettings(), opts.Snapshot, opts.OpenTxns, opts.Events, opts.Clock}
-	l.replicated, l.mirrored, l.device = opts.Replicated, opts.Mirrored, opts.Device
+	l.replicated, l.mirrored, l.syncsBeforeRoll, l.device = opts.Replicated, opts.Mirrored, opts.SyncsBeforeRoll, opts.Device
 	l.storedPoint.Segment, l.storedPoint.Generation = opts.RecoveryPoint.Segment, opts.RecoveryPoint.Generation
 	l.copiedTime = timeRecord{opts.CopiedPoint.Segment, opts.CopiedPoint.Position, opts.CopiedPoint.MaxTimestamp}
 	l.files, _ = fs.(*Files)
@@ -129,6 +129,9 @@ func (o *opener) openSegments(ls dirListing) (err error) {
 	}
 	if o.given.CommittedIsSynced && !o.given.WrittenByKafka {
 		t.durable = max(t.durable, o.given.HighWatermark)
+	}
+	if o.syncsBeforeRoll && len(o.mu.segments) > 0 {
+		t.durable = max(t.durable, o.active().base)
 	}
 	return o.recover(ls, max(t.durable, o.given.ClosedAt))
 }

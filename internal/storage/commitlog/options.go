@@ -87,6 +87,9 @@ type Options struct {
 	// set if records are committed only after they are synced. A hole below HighWatermark then cannot be a torn write.
 	HighWatermark     model.Offset
 	CommittedIsSynced bool
+	// SyncsBeforeRoll makes a segment durable before the next one begins, so that only the last one can have a torn write. It is
+	// for a log without a high watermark or a journal to show what was synced.
+	SyncsBeforeRoll bool
 	// ClosedAt is the log end offset at which this process has just closed the log, or 0. It confirms the offset gaps below it.
 	ClosedAt model.Offset
 	// Journal holds the log's journal entries, of any age, or is nil. Open restores the
