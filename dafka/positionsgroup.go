@@ -109,6 +109,22 @@ func (g *positionsGroup) offsetsAt(ctx context.Context, at time.Time, topic stri
 	return ends, err
 }
 
+// createTopics creates the subscribed topics that the broker lacks, because a group has offsets only in topics that exist.
+func (g *positionsGroup) createTopics(ctx context.Context, since map[string]time.Time) (failed error) {
+	for topic := range since {
+		if _, exists := g.producers[topic]; exists || g.begun[topic] > 0 || topic == "" || strings.HasPrefix(topic, "__") || g.reset == Earliest {
+			continue
+		}
+		switch err := g.admin.CreateTopics(ctx, admin.NewTopic{Name: topic, Partitions: 1}); {
+		case err == nil, errors.Is(err, wire.TopicAlreadyExists):
+			g.producers[topic] = nil
+		case !errors.Is(err, wire.InvalidTopicException): // The broker will never store such a topic.
+			failed = err
+		}
+	}
+	return failed
+}
+
 // begin commits the start of the subscribed topics that are new to the group.
 func (g *positionsGroup) begin(ctx context.Context, since map[string]time.Time) error {
 	for topic, producers := range g.producers {
@@ -126,7 +142,10 @@ func (g *positionsGroup) begin(ctx context.Context, since map[string]time.Time) 
 		if err == nil && len(start) > 0 {
 			err = g.admin.Commit(ctx, g.group, start)
 		}
-		if err != nil && !errors.Is(err, wire.UnknownTopicOrPartition) {
+		if errors.Is(err, wire.UnknownTopicOrPartition) { // It was deleted, or not every broker knows it yet.
+			delete(g.producers, topic)
+		}
+		if err != nil {
 			return err
 		}
 		g.begun[topic] = max(1, len(start))
@@ -141,6 +160,10 @@ func (g *positionsGroup) partition(of rfc46.Partition) (p model.Partition, ok bo
 }
 
 func (g *positionsGroup) save(ctx context.Context, done progress) error {
+	return errors.Join(g.createTopics(ctx, done.since), g.commit(ctx, done))
+}
+
+func (g *positionsGroup) commit(ctx context.Context, done progress) error {
 	changed := maps.Clone(done.next)
 	maps.DeleteFunc(changed, func(of rfc46.Partition, next uint64) bool {
 		saved, ok := g.saved[of]

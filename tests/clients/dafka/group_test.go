@@ -81,16 +81,18 @@ func TestGroupGetsProducerThatCameAndWent(t *testing.T) {
 	}
 }
 
-func TestGroupGetsFirstProducerOfAnEmptyTopic(t *testing.T) {
+func TestGroupGetsFirstProducerOfAnEmptyOrMissingTopic(t *testing.T) {
 	b := newBridgedMesh(t, "offsets.topic.num.partitions=1")
 	inGroup := func(c *dafka.Config) {
 		c.Consumer.Reset, c.Consumer.Group, c.Consumer.Brokers = dafka.Latest, "readers", []string{b.node.Addr}
 	}
 	_, err := kadm.NewClient(b.client()).CreateTopic(testContext(t), 2, 1, nil, "letters")
 	must(t, err)
-	must(t, b.consumer("letters", inGroup).Close(testContext(t)))
-	p := b.producer("letters")
-	b.publish(p, 0, 10)
-	b.finish(p)
-	b.expect(b.consumer("letters", inGroup), p, 0, 10)
+	for _, topic := range []string{"letters", "missing"} {
+		must(t, b.consumer(topic, inGroup).Close(testContext(t)))
+		p := b.producer(topic)
+		b.publish(p, 0, 10)
+		b.finish(p)
+		b.expect(b.consumer(topic, inGroup), p, 0, 10)
+	}
 }
