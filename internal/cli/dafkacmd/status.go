@@ -25,8 +25,8 @@ type dafkaStatusFlags struct {
 	dafkaFlags
 	wait         time.Duration
 	json         bool
-	minCopies    int
-	hasMinCopies bool // The flag was given.
+	minStores    int
+	hasMinStores bool // The flag was given.
 	replace      string
 }
 
@@ -38,17 +38,17 @@ func newDafkaStatusCmd() *cobra.Command {
 		Long: `Show the nodes of the mesh and their roles, how many copies each partition has, and whether each store may be replaced. The
 command joins the mesh and listens briefly. Roles are inferred from the nodes' subscriptions.
 
-The exit code is 1 if a stored record has fewer copies than --min-copies or, with --replace, if that store may not be replaced.`,
+The exit code is 1 if a stored record is in fewer stores than --min-stores or, with --replace, if that store may not be replaced.`,
 		Example: `  barnabas dafka status
   barnabas dafka status --wait 5s --json | jq .partitions
-  barnabas dafka status --min-copies 2
+  barnabas dafka status --min-stores 2
   barnabas dafka status --replace 5F0C1E8B7A2D4C39B1E6D0A4F7C38E21`,
 		Args: cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	f.addNode(cmd)
 	cmdline.DurationVar(cmd.Flags(), &f.wait, "wait", 2500*time.Millisecond, "how long to listen")
-	cmd.Flags().IntVar(&f.minCopies, "min-copies", 1, "fail if a stored record is in fewer stores than this")
+	cmd.Flags().IntVar(&f.minStores, "min-stores", 1, "fail if a stored record is in fewer stores than this")
 	cmd.Flags().StringVar(&f.replace, "replace", "", "fail unless other stores have all records of the store with this ID")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
 	return cmd
@@ -76,7 +76,7 @@ func (f *dafkaStatusFlags) run(cmd *cobra.Command) error {
 	if len(nodes) == 0 && towers == 0 {
 		return fmt.Errorf("no nodes found through %s: is a tower running there?", strings.Join(c.Beacon.Pub, ", "))
 	}
-	f.hasMinCopies = cmd.Flags().Changed("min-copies")
+	f.hasMinStores = cmd.Flags().Changed("min-stores")
 	problems := f.problems(partitions, stores)
 	switch out := cmd.OutOrStdout(); {
 	case f.json:
@@ -98,7 +98,7 @@ func (f *dafkaStatusFlags) run(cmd *cobra.Command) error {
 func (f *dafkaStatusFlags) problems(partitions []dafka.PartitionInfo, stores []dafka.StoreInfo) (all []string) {
 	short, lost := 0, 0
 	for i := range partitions {
-		if p := &partitions[i]; p.Records > 0 && p.Copies < f.minCopies {
+		if p := &partitions[i]; p.Records > 0 && p.Copies < f.minStores {
 			short, lost = short+1, lost+int(p.Lost)
 		}
 	}
@@ -106,9 +106,9 @@ func (f *dafkaStatusFlags) problems(partitions []dafka.PartitionInfo, stores []d
 		all = append(all, "no reachable store has "+phrase.Count(lost, "record")+": start the stores that are down")
 	}
 	if short > 0 {
-		all = append(all, fmt.Sprintf("%s below --min-copies %d", phrase.Count(short, "partition"), f.minCopies))
-	} else if f.hasMinCopies && len(stores) < f.minCopies {
-		all = append(all, fmt.Sprintf("found %s, below --min-copies %d", phrase.Count(len(stores), "store"), f.minCopies))
+		all = append(all, fmt.Sprintf("%s below --min-stores %d", phrase.Count(short, "partition"), f.minStores))
+	} else if f.hasMinStores && len(stores) < f.minStores {
+		all = append(all, fmt.Sprintf("found %s, below --min-stores %d", phrase.Count(len(stores), "store"), f.minStores))
 	}
 	switch at := slices.IndexFunc(stores, func(s dafka.StoreInfo) bool { return s.ID == f.replace }); {
 	case f.replace == "":

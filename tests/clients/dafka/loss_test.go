@@ -101,7 +101,7 @@ func (m *processMesh) awaitReplaceable(records uint64) {
 	m.Helper()
 	m.awaitStatus(func(s *meshStatus, p *dafka.PartitionInfo) bool {
 		return s.code == 0 && p.Records == records && p.Copies == 2 && s.Stores[0].Replaceable && s.Stores[1].Replaceable
-	}, "--min-copies", "2")
+	}, "--min-stores", "2")
 }
 
 func (s *server) dataDir() string { return s.args[slices.Index(s.args, "--data-dir")+1] }
@@ -159,7 +159,7 @@ func TestStoresThatWereDownInTurnFillTheirGaps(t *testing.T) {
 	alone := m.awaitStatus(func(s *meshStatus, p *dafka.PartitionInfo) bool {
 		return s.code == 1 && p.Copies == 0 && p.Lost == 100 && p.Lag(s.Stores[0].Readers[0]) == 100 && s.Stores[0].Verified
 	})
-	replace := []string{"--replace", alone.Stores[0].ID, "--min-copies", "0"}
+	replace := []string{"--replace", alone.Stores[0].ID, "--min-stores", "0"}
 	m.awaitStatus(func(s *meshStatus, _ *dafka.PartitionInfo) bool {
 		return s.code == 1 && strings.Contains(s.Problems[0], "has 100 records")
 	}, replace...)
