@@ -169,21 +169,25 @@ func TestTimestampsInSecondsAreLogged(t *testing.T) {
 	})
 }
 
+// Old timestamps do not make a transaction late. It hangs if its coordinator never hears of the partition.
 func TestLateTransactionIsLogged(t *testing.T) {
-	for age, want := range map[time.Duration]bool{0: false, time.Hour: true} {
-		withBroker(t, nil, func(w *fixture) {
+	settings := []string{"transaction.max.timeout.ms=60000", "transaction.partition.verification.enable=false"}
+	for _, hangs := range []bool{false, true} {
+		withBroker(t, settings, func(w *fixture) {
 			w.createTopic("t")
-			p, _ := w.initProducer(10 * time.Minute)
-			w.addPartitionToTxn(p)
+			p, _ := w.initProducer(time.Minute)
+			if !hangs {
+				w.addPartitionToTxn(p)
+			}
 			produce := wire.NewProduceRequest()
 			topic := wire.Extend(&produce.TopicData)
 			produce.TransactionalID, produce.Acks, topic.Name = new("x"), -1, "t"
 			in := record.BuilderOptions{Producer: &p, Transactional: true}
-			wire.Extend(&topic.PartitionData).Records = w.batchAt(time.Now().Add(-age), in, "a")
+			wire.Extend(&topic.PartitionData).Records = w.batchAt(time.Now().Add(-time.Hour), in, "a")
 			roundTripVersion[*wire.ProduceResponse](w.mainClient(), produce, 11)
-			time.Sleep(firstOutageCheck + time.Second)
-			if log := w.expectLogged(); strings.Contains(log, "blocks read_committed") != want {
-				t.Errorf("with an age of %v:\n%s", age, log)
+			time.Sleep(time.Minute + lateTransactionPadding + 3*transactionCheckInterval)
+			if log := w.expectLogged(); strings.Contains(log, "blocks read_committed") != hangs {
+				t.Errorf("hangs: %v\n%s", hangs, log)
 			}
 		})
 	}
