@@ -32,7 +32,9 @@ const outlastStalls = "controller.quorum.fetch.timeout.ms=10000"
 func runAt(t *testing.T, address, line string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "barnabas", append(strings.Fields(line), "-b", address)...).CombinedOutput()
+	cmd := exec.CommandContext(ctx, "barnabas", append(strings.Fields(line), "-b", address)...)
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // The stacks show where it hangs.
+	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
 
