@@ -93,7 +93,7 @@ func TestTruncationReadsOneSegmentOutsideTheLock(t *testing.T) {
 	}
 }
 
-// probingFS calls probe, if it is not nil, during each large read of a new segment.
+// probingFS calls probe, if it is not nil, during each large read of a segment.
 type probingFS struct {
 	vfs.FS
 	probe func()
@@ -101,6 +101,11 @@ type probingFS struct {
 
 func (p *probingFS) Create(name string) (vfs.File, error) {
 	f, err := p.FS.Create(name)
+	return probingFile{f, p}, err
+}
+
+func (p *probingFS) OpenWrite(name string) (vfs.File, error) {
+	f, err := p.FS.OpenWrite(name)
 	return probingFile{f, p}, err
 }
 

@@ -94,6 +94,9 @@ func (p *Partition) append(b record.Batch, t appendConditions, now time.Time) (A
 	if int64(len(b)) > cfg.SegmentBytes {
 		return Appended{}, fmt.Errorf("%w: %d bytes", ErrTooLargeForSegment, len(b))
 	}
+	if err := p.prepareAborts(b); err != nil {
+		return Appended{}, err
+	}
 	disk := p.Disk()
 	disk.BeginAppend(cfg, len(b), true)
 	defer disk.EndAppend(len(b))

@@ -109,6 +109,9 @@ func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, che
 	if err != nil {
 		return fmt.Errorf("partition: copy %s: %w", p.ID, err)
 	}
+	if err := p.prepareAborts(batches); err != nil {
+		return err
+	}
 	disk := p.Disk()
 	disk.BeginAppend(p.config.Load(), len(batches), p.IsInSync())
 	defer disk.EndAppend(len(batches))
@@ -206,6 +209,9 @@ func (p *Partition) TruncateDiverged(at Position, leader EpochEnd) error {
 	replayed, isPaused := p.replayBeforeTruncation(at, leader)
 	if isPaused {
 		return nil
+	}
+	if to, err := commonPrefixEnd(p.Log(), leader); err == nil {
+		_ = p.Log().LoadAborted(to - 1) // The truncation meets any error again.
 	}
 	return p.truncateReplayed(at, replayed, func(log *commitlog.Log) error {
 		to, err := p.divergenceLocked(leader)

@@ -22,6 +22,9 @@ var (
 // end. The caller has verified their checksums. It overwrites their leader epoch, which no checksum covers, with the
 // local one. Followers, elections and tiered storage then treat them like any other batches.
 func (p *Partition) AppendMirrored(epoch model.Epoch, end model.Offset, batches []byte, now time.Time) error {
+	if err := p.prepareAborts(batches); err != nil {
+		return err
+	}
 	return p.appendAsMirror(len(batches), func(w *wakeList) error {
 		if err := p.checkMirrorLocked(epoch, config.MirrorCopies); err != nil {
 			return err
@@ -90,6 +93,9 @@ func (p *Partition) FollowSourceStart(epoch model.Epoch, start model.Offset) (do
 func (p *Partition) SealMirror(now time.Time) error {
 	reset, err := producerstate.ResetBatch(p.clock.Or(now).Now.UnixMilli())
 	if err != nil {
+		return err
+	}
+	if err := p.loadActiveAborts(); err != nil {
 		return err
 	}
 	return p.appendAsMirror(len(reset), func(w *wakeList) error {

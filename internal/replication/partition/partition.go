@@ -150,6 +150,8 @@ type Partition struct {
 		// truncations is part of the logVersion. paused is the replay that the next TruncateDiverged continues, or nil.
 		truncations int
 		paused      *replay
+		// replayedFrom is the snapshotAt of the replay that built the producer state.
+		replayedFrom model.Offset
 	}
 }
 

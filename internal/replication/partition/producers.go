@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -17,6 +18,39 @@ func (p *Partition) Producers() ([]producerstate.Producer, error) {
 		return nil, err
 	}
 	return p.mu.producers.Active(), nil
+}
+
+// prepareAborts loads the transaction index if the batches have an abort marker. It runs before their append takes the lock.
+func (p *Partition) prepareAborts(batches []byte) error {
+	if !hasAbortMarker(batches) {
+		return nil
+	}
+	return p.loadActiveAborts()
+}
+
+// loadActiveAborts returns only errors that may pass. The append meets any other again, and takes the partition offline.
+func (p *Partition) loadActiveAborts() error {
+	log := p.Log()
+	if err := log.LoadAborted(log.End()); err != nil && vfs.Classify(err) == vfs.Transient {
+		return offlineError(err)
+	}
+	return nil
+}
+
+func hasAbortMarker(batches []byte) bool {
+	for len(batches) > 0 {
+		b, rest, err := record.Next(batches)
+		if err != nil {
+			break
+		}
+		if b.IsControl() {
+			if c, err := b.Control(); err == nil && c.Type == record.Abort {
+				return true
+			}
+		}
+		batches = rest
+	}
+	return false
 }
 
 // applyBatch applies an appended batch to the producer state. If the batch aborts a transaction, it adds an entry

@@ -21,6 +21,8 @@ type replay struct {
 	state      *producerstate.State
 	end        model.Offset
 	hasSkipped bool
+	// snapshotAt is where replayFromSnapshot began, and otherwise 0.
+	snapshotAt model.Offset
 	// isAtDamage is set if the last scan skipped batches at end, which a truncation may yet remove.
 	isAtDamage bool
 	progress   progress
@@ -50,7 +52,21 @@ func replayFromRecovery(v logVersion) (r *replay, err error) {
 func replayFromSnapshot(v logVersion, notAfter model.Offset) (r *replay, err error) {
 	r = &replay{logVersion: v}
 	r.state, r.end, err = producersAtSnapshot(v.log, notAfter)
+	r.snapshotAt = r.end
 	return r, err
+}
+
+// repeatReplay begins where the last replay did. If that was a truncation's, the recovery may be months ago.
+func (p *Partition) repeatReplay(v logVersion) (*replay, error) {
+	p.mu.Lock()
+	at := p.mu.replayedFrom
+	p.mu.Unlock()
+	if at > v.log.Start() {
+		if r, err := replayFromSnapshot(v, at); err != nil || r.end > v.log.Start() {
+			return r, err
+		}
+	}
+	return replayFromRecovery(v)
 }
 
 // isCurrentLocked reports whether a replay may continue. One whose skipped batches have been repaired may not, because no call of
@@ -76,11 +92,15 @@ func (r *replay) scan(ctx context.Context, to model.Offset, apply func(record.Ba
 
 // advanceReplay reads up to an offset without the lock. It returns errReplayPaused after maxBytes.
 func (p *Partition) advanceReplay(ctx context.Context, r *replay, to model.Offset, maxBytes int64) error {
+	canLoad := true
 	return r.scan(ctx, to, func(b record.Batch) error {
 		if maxBytes <= 0 {
 			return errReplayPaused
 		}
 		maxBytes -= int64(len(b))
+		if b.IsControl() && canLoad {
+			canLoad = r.log.LoadAborted(b.BaseOffset()) == nil // If replayBatch needs the index, it meets the error again.
+		}
 		p.mu.Lock() // No truncation may come between the check and a write to the transaction index.
 		defer p.mu.Unlock()
 		if !p.isCurrentLocked(r) {
@@ -100,6 +120,7 @@ func (p *Partition) finishReplayLocked(r *replay) error {
 	err := r.scan(context.Background(), r.log.End(), func(b record.Batch) error { return replayBatch(r.log, r.state, b) })
 	if err == nil {
 		p.mu.producers, p.mu.integrity.Repairing = r.state, r.hasSkipped || r.isAtDamage
+		p.mu.replayedFrom = r.snapshotAt
 		p.mu.integrity.publish()
 	}
 	return err
@@ -138,7 +159,7 @@ func (p *Partition) Repaired(ctx context.Context) (bool, error) {
 const unlockedPasses = 3
 
 func (p *Partition) replayRepaired(ctx context.Context, version logVersion) (isComplete bool, _ error) {
-	r, err := replayFromRecovery(version)
+	r, err := p.repeatReplay(version)
 	if err != nil && version.log == p.Log() {
 		return false, err
 	}

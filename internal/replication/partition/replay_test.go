@@ -112,3 +112,21 @@ func TestTruncationAwaitsARepairOnlyOfDamageThatRemains(t *testing.T) {
 		}
 	}
 }
+
+func TestReplayAfterRepairBeginsWhereTheIncompleteOneDid(t *testing.T) {
+	var count iocount.Counter
+	fs, cfg := count.Wrap(vfs.NewMem()), topicConfig(t)
+	cfg.SegmentBytes = oldSegmentBytes
+	p := open(t, fs, cfg)
+	appendAroundFiller(t, p, 10*oldSegmentBytes)
+	dropLastRecord(t, p)
+	p.mu.integrity.Repairing = true
+	c := count.Measure(func() {
+		if isComplete, err := p.Repaired(t.Context()); !isComplete {
+			t.Error(err)
+		}
+	})
+	if expectProducerAt(t, p, 0); c.SegmentBytes > 2*oldSegmentBytes {
+		t.Errorf("read %d bytes", c.SegmentBytes)
+	}
+}

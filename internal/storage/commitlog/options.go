@@ -119,8 +119,8 @@ type Options struct {
 	// Snapshot freezes the producer state at the log end offset. The log calls it when it rolls a segment, before any of the
 	// append is written. The caller should call [Log.WriteSnapshots] once it has released its locks.
 	Snapshot func() Snapshot
-	// OpenTxns decodes a snapshot, and returns the first offset of each open transaction. A tiered log needs it to rebuild
-	// a transaction index, because a transaction may begin in an evicted segment.
+	// OpenTxns decodes a snapshot, and returns the first offset of each open transaction. Without it, rebuilding a
+	// transaction index reads all earlier segments, and misses the transactions that began in evicted ones.
 	OpenTxns func(snapshot []byte) (map[model.ProducerID]model.Offset, error)
 	// Events receives the log's events. It may be called with locks held, so it must not call the log.
 	Events func(Event)

@@ -156,7 +156,7 @@ func (p Repairer) putIndexes(s, fresh *segment, aborted []AbortedTxn) error {
 	s.maxTime, s.maxTimeOffset = fresh.maxTime, fresh.maxTimeOffset
 	s.firstKnown, s.firstTime = fresh.firstKnown, fresh.firstTime
 	s.aborted, s.hasTxns, s.txnsKnown, s.txnsDirty = aborted, len(aborted) > 0, true, false
-	s.txnsUnwritten, s.txnsUnsummed = false, s.hasTxns || s.base < l.state.Load().TxnsEnd
+	s.txnsUnwritten, s.txnsDeferred, s.txnsUnsummed = false, false, s.hasTxns || s.base < l.state.Load().TxnsEnd
 	s.txnChanges++
 	return nil
 }

@@ -70,6 +70,8 @@ type segment struct {
 	// txnsDirty is set if the file is not synced, txnsUnwritten if aborted was rebuilt and is not in the file, and
 	// txnsUnsummed if the state lacks its checksum. Guarded by mu.
 	txnsDirty, txnsUnwritten, txnsUnsummed bool
+	// txnsDeferred is set if the file is intact, but lacks the last entries of aborted. Guarded by mu.
+	txnsDeferred bool
 	// txnChanges counts the writes and rebuilds of the transaction index. Guarded by mu.
 	txnChanges int
 	// txnBounds is nil until a lookup has passed the segment. Guarded by mu.

@@ -95,8 +95,18 @@ func appendAborted(b []byte, t AbortedTxn) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(t.LastStable))
 }
 
+// LoadAborted reads the transaction index of the segment that holds an offset, so that an append of an abort marker or a
+// truncation finds it in memory. It holds no lock meanwhile, because rebuilding a damaged index reads the segment.
+func (l *Log) LoadAborted(at model.Offset) error {
+	_, err := retryIfReplaced(l, func() ([]AbortedTxn, error) { return l.abortedIn(l.segmentsFrom(at)[0]) })
+	return l.wrap("aborted", err)
+}
+
 // AppendAborted adds an aborted transaction to the transaction index of the segment that holds its marker. If the marker
 // is already indexed, its entry is replaced, because a replay that skipped damaged records may have written a wrong one.
+//
+// The marker is in the log already, and a repeated marker ends no transaction, so the caller cannot try again later. If space or
+// file descriptors are short, a new entry therefore stays in memory until the next recovery point.
 func (l *Log) AppendAborted(t AbortedTxn) error {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -105,6 +115,9 @@ func (l *Log) AppendAborted(t AbortedTxn) error {
 	}
 	s := l.segmentsFrom(t.Last)[0]
 	list, err := l.abortedIn(s)
+	if isShortage(err) {
+		err = l.fail(err) // Only the replay after the next Open can add the entry.
+	}
 	if err != nil {
 		return l.wrap("aborted", err)
 	}
@@ -113,8 +126,10 @@ func (l *Log) AppendAborted(t AbortedTxn) error {
 	case i == len(list):
 		// Appending in place is safe: readers see only the length they captured, and truncated entries are never
 		// overwritten.
-		if err = l.flushAborted(s); err == nil {
-			err = l.writeAborted(s, append(list, t), i)
+		list = append(list, t)
+		if err = l.writeAborted(s, list, i); isShortage(err) {
+			l.deferAborted(s, list)
+			return nil
 		}
 	case !found:
 		err = l.writeAborted(s, slices.Insert(slices.Clone(list), i, t), 0)
@@ -123,6 +138,18 @@ func (l *Log) AppendAborted(t AbortedTxn) error {
 		err = l.writeAborted(s, slices.Replace(slices.Clone(list), i, i+1, t), 0)
 	}
 	return l.wrap("aborted", err)
+}
+
+func isShortage(err error) bool {
+	return err != nil && (vfs.IsNoSpace(err) || vfs.Classify(err) == vfs.Transient)
+}
+
+// deferAborted installs entries that flushAborted has yet to write. The caller holds append.
+func (l *Log) deferAborted(s *segment, list []AbortedTxn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.aborted, s.hasTxns, s.txnsKnown, s.txnsUnsummed, s.txnsDeferred = list, true, true, true, true
+	s.txnChanges++
 }
 
 // ForgetAborted removes the index entry, if any, of an abort marker that turns out to end no transaction. An earlier
@@ -145,6 +172,9 @@ func (l *Log) ForgetAborted(marker model.Offset) error {
 func (l *Log) writeAborted(s *segment, list []AbortedTxn, at int) error {
 	l.mu.Lock()
 	isDamaged := s.txnsUnwritten
+	if s.txnsDeferred {
+		at = 0
+	}
 	l.mu.Unlock()
 	err := l.writeAbortedFile(s, list, at, isDamaged)
 	if vfs.IsUnreadable(err) {
@@ -180,19 +210,19 @@ func (l *Log) writeAbortedFile(s *segment, list []AbortedTxn, at int, isDamaged 
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if created {
+	if created || s.txnsDeferred { // A write that failed may have created the file.
 		l.mu.dirChanges++
 	}
 	s.aborted, s.hasTxns, s.txnsKnown, s.txnsDirty = list, true, true, true
-	s.txnsUnsummed, s.txnsUnwritten, s.txnIndexBytes = true, false, len(list)*txnWidth
+	s.txnsUnsummed, s.txnsUnwritten, s.txnsDeferred, s.txnIndexBytes = true, false, false, len(list)*txnWidth
 	s.txnChanges++
 	return nil
 }
 
-// flushAborted writes a transaction index that was rebuilt in memory. The caller holds append.
+// flushAborted writes a transaction index that was rebuilt or extended in memory. The caller holds append.
 func (l *Log) flushAborted(s *segment) error {
 	l.mu.Lock()
-	list, unwritten := s.aborted, s.txnsUnwritten
+	list, unwritten := s.aborted, s.txnsUnwritten || s.txnsDeferred
 	l.mu.Unlock()
 	if !unwritten {
 		return nil
@@ -204,7 +234,7 @@ func (l *Log) flushAborted(s *segment) error {
 // entries if the file is damaged.
 func (l *Log) abortedIn(s *segment) ([]AbortedTxn, error) {
 	l.mu.Lock()
-	list, known, generation := s.aborted, !s.hasTxns || s.txnsKnown, l.mu.generation
+	list, known, generation, changes := s.aborted, !s.hasTxns || s.txnsKnown, l.mu.generation, s.txnChanges
 	s.used = true
 	l.mu.Unlock()
 	if known {
@@ -218,8 +248,9 @@ func (l *Log) abortedIn(s *segment) ([]AbortedTxn, error) {
 		return nil, err
 	}
 	l.mu.Lock()
-	first := !s.txnsKnown && l.mu.generation == generation
+	first := !s.txnsKnown && l.mu.generation == generation && s.txnChanges == changes
 	if first {
+		s.used = true // A rebuild may have outlasted a call of Idle.
 		s.aborted, s.txnsKnown, s.txnsUnwritten, s.txnsUnsummed = list, true, !intact, !intact || len(abortedBelow(list, l.state.Load().TxnsEnd)) < len(list)
 	}
 	if first && !intact {

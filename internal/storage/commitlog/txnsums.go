@@ -181,13 +181,13 @@ func (o *opener) lowerTxnsEnd(s *segment, list []AbortedTxn, end model.Offset) {
 	})
 }
 
-// rebuildAborted derives the entries of a segment's transaction index by following the transactions from the start of
-// the log. Damage in the log can hide a marker, so rebuildAborted returns ErrDamaged if it finds any.
+// rebuildAborted derives the entries of a segment's transaction index by following the transactions from the nearest
+// producer snapshot. Damage in the log can hide a marker, so rebuildAborted returns ErrDamaged if it finds any.
 func (l *Log) rebuildAborted(target *segment) ([]AbortedTxn, error) {
 	l.mu.Lock()
 	segments, generation := l.mu.segments, l.mu.generation
 	l.mu.Unlock()
-	txns, err := newTxnTracker(l, segments[0].base, segments[0].base)
+	txns, segments, err := l.trackerBefore(segments[:segmentIndex(segments, target.base)+1])
 	if err != nil {
 		return nil, err
 	}

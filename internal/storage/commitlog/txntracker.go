@@ -3,13 +3,14 @@ package commitlog
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// txnTracker follows the transactions of a log from its first segment on.
+// txnTracker follows the transactions of a log from its first segment on, or from a producer snapshot.
 type txnTracker struct {
 	start model.Offset // Records below this offset are ignored.
 	// open maps each producer to the first offset of its open transaction. ended maps each producer to the offset of its
@@ -35,7 +36,7 @@ type abortMarker struct {
 
 // newTxnTracker returns a tracker for a log whose first segment begins at base.
 func newTxnTracker(l *Log, base, start model.Offset) (*txnTracker, error) {
-	t := &txnTracker{start: start, open: map[model.ProducerID]model.Offset{}, ended: map[model.ProducerID]model.Offset{}}
+	t := emptyTxnTracker(start)
 	if r := l.state.Load().Remote; r == nil || r.Start >= base || l.opts.OpenTxns == nil {
 		return t, nil
 	}
@@ -47,6 +48,30 @@ func newTxnTracker(l *Log, base, start model.Offset) (*txnTracker, error) {
 	}
 	t.evictedUnknown = err != nil
 	return t, nil
+}
+
+// trackerBefore returns a tracker for the last of a log's leading segments, and the segments that it has to follow. Those begin
+// at the latest intact snapshot, so there is usually one.
+func (l *Log) trackerBefore(segments []*segment) (*txnTracker, []*segment, error) {
+	for i := len(segments) - 1; i > 0 && l.opts.OpenTxns != nil; i-- {
+		snapshot, err := l.readSnapshot(segments[i].base)
+		if unlessDamage(unlessMissing(err)) != nil {
+			return nil, nil, err
+		} else if err != nil {
+			continue
+		}
+		if open, err := l.opts.OpenTxns(snapshot); err == nil {
+			t := emptyTxnTracker(segments[i].base)
+			maps.Copy(t.open, open)
+			return t, segments[i:], nil
+		}
+	}
+	t, err := newTxnTracker(l, segments[0].base, segments[0].base)
+	return t, segments, err
+}
+
+func emptyTxnTracker(start model.Offset) *txnTracker {
+	return &txnTracker{start: start, open: map[model.ProducerID]model.Offset{}, ended: map[model.ProducerID]model.Offset{}}
 }
 
 // errTxnStart takes a log offline, so that it is rebuilt from another replica.
