@@ -36,6 +36,7 @@ func (d *logDir) BeginAppend(cfg *config.Topic, bytes int, awaited bool) {
 	if cfg.Compact {
 		d.compactedBytes.Add(int64(bytes))
 	}
+	d.giveWayAfterRoll()
 	d.trimmer.BeginAppend(cfg, bytes)
 	if !awaited && bytes > 0 {
 		d.incoming.pauseIfFull()

@@ -62,6 +62,17 @@ func (d *logDir) giveWayTo(logs int) {
 	}
 }
 
+// giveWayAfterRoll runs before each append, because a burst of new segments can take all inodes between two calls of
+// giveWayIfFilling. The appends take turns, or each would erase logs for the same lack.
+func (d *logDir) giveWayAfterRoll() {
+	if !d.hasRolled.Load() || !d.hasRolled.Swap(false) || d.owner.strays.Bytes(d) == 0 {
+		return
+	}
+	d.giveWayTurn <- struct{}{}
+	defer func() { <-d.giveWayTurn }()
+	d.giveWayTo(1)
+}
+
 // freeInodes frees inodes if fewer than wanted are left. It frees a quarter of the margin more, so that it runs seldom.
 func (d *logDir) freeInodes(u vfs.Usage, wanted int64) {
 	if u.Inodes == 0 || u.FreeInodes >= wanted {

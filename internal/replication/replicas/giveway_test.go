@@ -77,3 +77,24 @@ func TestReviewSkipsKeptTopicsUntilTheyAreErased(t *testing.T) {
 		t.Error("the logs outlast their topic")
 	}
 }
+
+// Some producers give up before the next maintenance.
+func TestKeptTopicsGiveWayToABurstOfRolls(t *testing.T) {
+	mem := vfs.NewMem()
+	mem.SetInodes(500)
+	w := newFixture(t, mem)
+	w.start()
+	w.create("live", 1)
+	var last model.TopicID
+	for range 100 {
+		w.create("x", 1)
+		last, w.now = w.keep("x"), w.now.Add(time.Second)
+	}
+	for range 50 {
+		w.mustAppend("live", 0, 100, 1)
+		w.ok(w.lookup(model.Partition{Topic: "live"}).Roll())
+	}
+	if _, ok := w.KeptLog(last, model.Partition{}); !ok {
+		t.Error("the newest log was erased")
+	}
+}

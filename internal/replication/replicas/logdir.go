@@ -37,6 +37,7 @@ type logDir struct {
 	failureReported atomic.Bool    // The failure has been reported to the controller.
 	loggedFull      bool           // The maintenance loop has logged that the disk is full.
 	compactedBytes  atomic.Int64   // Bytes appended to compacted logs since startup.
+	hasRolled       atomic.Bool    // A segment has been created since the last giveWayAfterRoll.
 	recovery        datadir.Recovery
 	appliedOffset   model.Offset // The metadata offset up to which partition directories exist; math.MaxInt64 if unknown.
 	// appliedTurn serializes writeApplied. Between writes, it holds the highest offset that was passed to writeApplied.
@@ -63,6 +64,7 @@ type logDir struct {
 		movedStarts map[model.Partition]*replica
 	}
 	logStartTurn   chan struct{} // A lock that is held while log start offsets are made durable.
+	giveWayTurn    chan struct{} // A lock that is held while an append frees inodes.
 	wake           wake.Signal   // Wakes the maintenance loop.
 	heartbeat      chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
 	recoveryPoints *disk.RecoveryPoints
@@ -83,6 +85,7 @@ func openLogDir(r *Replicas, d *datadir.Dir, device *device.Device) (*logDir, er
 	})
 	k.journalRestore = journalrestore.New(d, k.io, fileHost{k}, r.opts.Log)
 	k.releases.slots = make(chan struct{}, strayWorkers)
+	k.giveWayTurn = make(chan struct{}, 1)
 	k.incoming.init(k)
 	k.mu.movedStarts, k.logStartTurn = map[model.Partition]*replica{}, make(chan struct{}, 1)
 	var err error

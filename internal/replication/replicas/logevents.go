@@ -14,6 +14,7 @@ func (d *logDir) logEventHandler(p model.Partition) func(commitlog.Event) {
 	return func(e commitlog.Event) {
 		switch e.Kind {
 		case commitlog.EventRolled:
+			d.hasRolled.Store(true)
 			d.trimmer.SegmentRolled(p)
 			if m := d.owner.tiering; m != nil {
 				m.Wake(p)
