@@ -33,14 +33,17 @@ func TestCostsDoNotGrowWithAge(t *testing.T) {
 	events := everydayEvents()
 	young, old := costsAt(t, youngAge, events), costsAt(t, oldAge, events)
 	for i, e := range events {
-		y, o := young[i], old[i]
-		t.Logf("%-50s bytes %8d %8d, operations %6d %6d, allocations %7d %7d", e.name, y.ReadBytes, o.ReadBytes, y.Operations, o.Operations, y.Allocations, o.Allocations)
-		// The constants allow for periodic work that meets an event in only one of the runs, and for files that are
-		// smaller than one read in the young cluster.
-		if o.ReadBytes > 2*y.ReadBytes+oldAge*e.perAge.ReadBytes+64<<10 || o.Operations > 2*y.Operations+oldAge*e.perAge.Operations+200 ||
-			o.Allocations > 2*y.Allocations+oldAge*e.perAge.Allocations+5000 {
-			t.Errorf("%s costs too much", e.name)
-		}
+		e.compare(t, young[i], old[i])
+	}
+}
+
+func (e everydayEvent) compare(t *testing.T, y, o iocount.Cost) {
+	t.Logf("%-50s bytes %8d %8d, operations %6d %6d, allocations %7d %7d", e.name, y.ReadBytes, o.ReadBytes, y.Operations, o.Operations, y.Allocations, o.Allocations)
+	// The constants allow for periodic work that meets an event in only one of the runs, and for files that are
+	// smaller than one read in the young cluster.
+	if o.ReadBytes > 2*y.ReadBytes+oldAge*e.perAge.ReadBytes+64<<10 || o.Operations > 2*y.Operations+oldAge*e.perAge.Operations+200 ||
+		o.Allocations > 2*y.Allocations+oldAge*e.perAge.Allocations+5000 {
+		t.Errorf("%s costs too much", e.name)
 	}
 }
 
@@ -80,7 +83,7 @@ var (
 
 func everydayEvents() []everydayEvent {
 	return slices.Concat(clientEvents(), operatorEvents(), administrationEvents(), consoleEvents(), nodeEvents(),
-		replacementEvents(), mirrorEvents(), securityEvents(), disasterEvents())
+		chainEvents(), repairEvents(), migrationEvents(), replacementEvents(), mirrorEvents(), securityEvents(), disasterEvents())
 }
 
 func asAdmin(f func(context.Context, *admin.Client) error) func(*agedCluster) {
@@ -146,19 +149,21 @@ func consoleEvents() (events []everydayEvent) {
 		/console/traffic /console/traffic/history /console/offsets /console/new-topic /console/deleted-topics /console/topics/plain/produce
 		/console/topics/plain/records/0/4294967296 /console/topics/tiered /console/topics/compacted /console/group?id=readers /console/group/lag?id=readers
 		/console/group/reset?id=readers /console/cluster/mirrors /console/cluster/chains /console/schemas
-		/console/new-schema /console/users /console/acls /console/acls/check`
+		/console/new-schema /console/users /console/acls /console/acls/check /console/group/lag/history?id=readers`
 	perAge := map[string]iocount.Cost{"/console/deleted-topics": listsKeptTopics}
 	for page := range strings.FieldsSeq(pages) {
-		events = append(events, everydayEvent{name: page, perAge: perAge[page], run: func(c *agedCluster) {
-			g, err := c.nodes[0].current.broker.Gateway()
-			must(c.t, err)
-			r := httptest.NewRecorder()
-			if g.ServeHTTP(r, httptest.NewRequest(http.MethodGet, "http://localhost"+page, nil)); r.Code != http.StatusOK {
-				c.t.Errorf("%s: status %d: %.200s", page, r.Code, r.Body)
-			}
-		}})
+		events = append(events, everydayEvent{name: page, perAge: perAge[page], run: func(c *agedCluster) { c.showPage(page) }})
 	}
 	return events
+}
+
+func (c *agedCluster) showPage(page string) {
+	g, err := c.nodes[0].current.broker.Gateway()
+	must(c.t, err)
+	r := httptest.NewRecorder()
+	if g.ServeHTTP(r, httptest.NewRequest(http.MethodGet, "http://localhost"+page, nil)); r.Code != http.StatusOK {
+		c.t.Errorf("%s: status %d: %.200s", page, r.Code, r.Body)
+	}
 }
 
 // settles is long enough for the work that follows a change of leaders or nodes.

@@ -4,15 +4,20 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/backup/restore"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/ops/apply"
+	"github.com/barnabas-log/barnabas/internal/ops/chains"
+	"github.com/barnabas-log/barnabas/internal/ops/doctor"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/groups"
 	"github.com/barnabas-log/barnabas/internal/ops/mirrors"
@@ -21,6 +26,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/undo"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -30,6 +36,7 @@ import (
 func administrationEvents() []everydayEvent {
 	return []everydayEvent{
 		{name: "node status", run: asAdmin(func(ctx context.Context, a *admin.Client) error { return errorOnly(nodestatus.Collect(ctx, a, nil)) })},
+		{name: "doctor", run: (*agedCluster).runDoctor},
 		{name: "export", run: asAdmin(func(ctx context.Context, a *admin.Client) error {
 			_, _, err := apply.Export(ctx, apply.Target{Admin: a}, []string{"topics", "groups", "users", "quotas"})
 			return err
@@ -69,6 +76,88 @@ func (c *agedCluster) changeAndUndo() {
 		}
 		return plan.Apply(ctx, time.Minute)
 	})
+}
+
+func (c *agedCluster) runDoctor() {
+	c.do(func(ctx context.Context, a *admin.Client) error {
+		findings, ports := doctor.Run(ctx, a, doctor.Options{
+			Brokers: c.seeds, BrokersGiven: true, Conn: conn.Options{Dial: c.net.host("operator").dial}, Timeout: time.Minute,
+			RemoteStorageURL: "s3://bucket/prefix", OpenRemoteStorage: func(string) (objstore.Store, error) { return c.bucket, nil },
+		})
+		if len(ports) != len(c.nodes) {
+			c.t.Errorf("doctor reached %d nodes: %+v", len(ports), findings)
+		}
+		return nil
+	})
+}
+
+func chainEvents() []everydayEvent {
+	change := func(to *config.Chain) func(*agedCluster) {
+		return asAdmin(func(ctx context.Context, a *admin.Client) error {
+			change, err := chains.Prepare(ctx, a, "letters", func(*config.Chain) (*config.Chain, error) { return to, nil })
+			if err != nil {
+				return err
+			}
+			return chains.Apply(ctx, a, change, reassign.Options{})
+		})
+	}
+	return []everydayEvent{
+		{
+			name: "create a chain", lasts: 5 * time.Second, prepare: (*agedCluster).electPreferred,
+			run: change(&config.Chain{Name: "letters", Nodes: []int32{2, 3, 1}, From: "i", To: "j"}),
+		},
+		{name: "move a chain", lasts: 5 * time.Second, run: change(&config.Chain{Name: "letters", Nodes: []int32{2, 1, 3}, From: "i", To: "q"})},
+		{name: "produce to a chain", lasts: 5 * time.Second, run: func(c *agedCluster) { c.produce(agedSegmentBytes/2, "plain", "idempotent") }},
+		{name: "list chains", run: asAdmin(func(ctx context.Context, a *admin.Client) error { return errorOnly(chains.List(ctx, a)) })},
+		{name: "delete a chain", lasts: 5 * time.Second, run: change(nil)},
+	}
+}
+
+// repairEvents damage the middle of the leader's log, where a consumer then finds it.
+func repairEvents() []everydayEvent {
+	var damaged storedBatch
+	choose := func(c *agedCluster, after int) storedBatch {
+		segments := c.nodes[1].segmentsOf(c.t, "idempotent-0")
+		damaged = segments[len(segments)/3+after][0]
+		return damaged
+	}
+	read := func(c *agedCluster) {
+		w := c.clients["idempotent"]
+		for _, isRepaired := range []bool{false, true} {
+			if r, err := w.poll(0, int(damaged.from), readCommitted); isRepaired != (err == nil && len(r.Records) > 0) {
+				c.t.Errorf("offset %d, repaired: %t: %v", damaged.from, isRepaired, err)
+			}
+			time.Sleep(5 * time.Second)
+		}
+	}
+	return []everydayEvent{
+		{name: "repair a batch", run: read, prepare: func(c *agedCluster) { c.nodes[1].flip(c.t, choose(c, 0), inRecords) }},
+		{name: "repair a lost segment", run: read, prepare: func(c *agedCluster) { must(c.t, c.nodes[1].disk.Remove(choose(c, 2).path)) }},
+	}
+}
+
+// migrationEvents cover the migration in place. The other ways are a mirror, or adding, draining and removing nodes.
+func migrationEvents() []everydayEvent {
+	return []everydayEvent{{
+		name: "start on Kafka's files", perAge: starts, run: func(c *agedCluster) { c.startAndAwaitCopy(c.nodes[2]) },
+		prepare: func(c *agedCluster) {
+			must(c.t, c.nodes[2].stop())
+			c.leaveKafkasFiles(c.nodes[2].disk, "/data")
+		},
+	}}
+}
+
+// leaveKafkasFiles removes what Kafka does not write, except from the tiered log, which no Kafka node could have.
+func (c *agedCluster) leaveKafkasFiles(disk vfs.FS, dir string) {
+	files, err := disk.ReadDir(dir)
+	must(c.t, err)
+	for _, f := range files {
+		if path := dir + "/" + f.Name; strings.HasPrefix(f.Name, "barnabas-") || strings.HasSuffix(f.Name, "-stray") {
+			must(c.t, disk.RemoveAll(path))
+		} else if f.Dir && f.Name != "tiered-0" {
+			c.leaveKafkasFiles(disk, path)
+		}
+	}
 }
 
 func replacementEvents() []everydayEvent {
@@ -130,6 +219,15 @@ func mirrorEvents() []everydayEvent {
 		{name: "promote", lasts: 5 * time.Second, run: send(mirror.Promote, "plain")},
 		{name: "fail over to a mirror", lasts: 5 * time.Second, run: send(mirror.Failover)},
 		{name: "delete a mirror", lasts: 5 * time.Second, run: send(mirror.Delete)},
+		{name: "fail back", lasts: settles, run: func(c *agedCluster) {
+			definition := &metadata.Mirror{Source: []string{c.standby.address()}, Topics: "plain|idempotent", Groups: "none"}
+			c.sendMirror(c.seeds[0], "back", mirror.Command{Op: mirror.Create, Failback: true, Definition: definition})
+		}},
+		{name: "promote after a failback", lasts: 5 * time.Second, run: func(c *agedCluster) {
+			c.sendMirror(c.seeds[0], "back", mirror.Command{Op: mirror.Promote, Topics: []string{"plain", "idempotent"}})
+			c.produce(10, "plain", "idempotent")
+			c.sendMirror(c.seeds[0], "back", mirror.Command{Op: mirror.Delete})
+		}},
 	}
 }
 
@@ -139,9 +237,13 @@ func (c *agedCluster) startStandby() {
 	must(c.t, c.startAll(0, c.standby))
 }
 
-func (c *agedCluster) toStandby(command mirror.Command) (r *mirror.Result) {
-	command.Name = "old"
-	must(c.t, c.tryAt([]string{c.standby.address()}, func(ctx context.Context, a *admin.Client) (err error) {
+func (c *agedCluster) toStandby(command mirror.Command) *mirror.Result {
+	return c.sendMirror(c.standby.address(), "old", command)
+}
+
+func (c *agedCluster) sendMirror(address, name string, command mirror.Command) (r *mirror.Result) {
+	command.Name = name
+	must(c.t, c.tryAt([]string{address}, func(ctx context.Context, a *admin.Client) (err error) {
 		r, err = mirror.Send(ctx, a.Cluster(), command)
 		return err
 	}))
