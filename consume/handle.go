@@ -20,7 +20,8 @@ type HandleOptions struct {
 	// limit. The backoff doubles from 100 ms to 1 s.
 	Attempts int
 	// DeadLetter gets a record whose last attempt has failed, with the handler's error. If it returns nil, the record
-	// counts as handled. If it fails or is nil, Handle ends and the record stays uncommitted.
+	// counts as handled. If it fails or is nil, Handle ends and the record stays uncommitted. For redelivered records
+	// of a share group, see [ShareConsumer.Handle].
 	DeadLetter func(ctx context.Context, r cluster.Record, cause error) error
 	// DrainTimeout is how long a rebalance or a stop waits for handlers before it cancels their context; 0 means 20 s,
 	// or half of [Options.RebalanceTimeout] or [ShareOptions.MaxPollInterval] if that is less.
@@ -55,6 +56,11 @@ func (o *HandleOptions) afterAttempt(ctx context.Context, r cluster.Record, atte
 	return false, nil
 }
 
+// nextPace updates a pace, which is the moving average of the time that an attempt takes, or 0 before the first.
+func nextPace(pace, took time.Duration) time.Duration {
+	return max(1, (7*cmp.Or(pace, took)+took)/8)
+}
+
 func (o *HandleOptions) drainTimeoutError() error {
 	return fmt.Errorf("consume: handlers did not finish within %s, so records will be redelivered: %w", o.DrainTimeout, context.DeadlineExceeded)
 }
@@ -68,8 +74,11 @@ func (o *HandleOptions) drainTimeoutError() error {
 // repeats records but loses none.
 //
 // Before a partition is revoked or Handle returns, the handlers finish every record up to the last one that has
-// started, so that none is repeated. A handler's context has the values of ctx. It is canceled only after
-// DrainTimeout, or when the member has lost the partition. Handle waits until all handlers have returned.
+// started, so that none is repeated. For that, a partition runs only as far ahead of a busy key as the key can catch up
+// in half of DrainTimeout, at the handlers' recent speed.
+//
+// A handler's context has the values of ctx. It is canceled only after DrainTimeout, or when the member has lost the
+// partition. Handle waits until all handlers have returned.
 func (c *Consumer) Handle(ctx context.Context, o HandleOptions, handler func(context.Context, cluster.Record) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

@@ -2,9 +2,11 @@ package consume
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/model"
@@ -15,13 +17,21 @@ import (
 type task struct {
 	window   *window
 	record   cluster.Record
-	key      string // A copy, because the handler may change the record's key.
+	queue    *keyQueue // Nil for a null key.
 	size     int
 	number   int64 // The position in the window's order. Offsets do not serve, because a truncation or a seek repeats them.
 	turn     int64 // The position among the tasks of all partitions. See readyTasks.
 	attempts int
 	done     bool
 	next     *task // The next task with the same key.
+}
+
+// keyQueue describes the unfinished tasks of one key.
+type keyQueue struct {
+	key     string // A copy, because the handler may change the record's key.
+	last    *task
+	waiting int // The tasks after the first.
+	pace    time.Duration
 }
 
 // readyTasks is a heap of the tasks that wait only for a worker. A task keeps its turn while it waits for its key.
@@ -45,11 +55,12 @@ type window struct {
 	ctx    context.Context // The handlers' context, which ends when the window is abandoned.
 	cancel context.CancelFunc
 
-	tasks     []*task
-	lastOfKey map[string]*task
-	bytes     int
-	full      bool // Poll withholds the partition's records.
-	running   int
+	tasks   []*task
+	queues  map[string]*keyQueue
+	pace    time.Duration
+	bytes   int
+	full    bool // Poll withholds the partition's records.
+	running int
 
 	added      int64 // The number of the next task.
 	startedEnd int64 // One past the highest number that has started.
@@ -57,14 +68,14 @@ type window struct {
 }
 
 func newWindow(ctx context.Context) *window {
-	w := &window{lastOfKey: map[string]*task{}, end: math.MaxInt64}
+	w := &window{queues: map[string]*keyQueue{}, end: math.MaxInt64}
 	w.ctx, w.cancel = context.WithCancel(ctx)
 	return w
 }
 
 // add appends a record, and reports whether it is the only unfinished one with its key.
 func (w *window) add(r cluster.Record, turn int64) (t *task, ready bool) {
-	t = &task{window: w, record: r, key: string(r.Key), number: w.added, turn: turn}
+	t = &task{window: w, record: r, number: w.added, turn: turn}
 	t.size = decodedSize(&record.Record{Key: r.Key, Value: r.Value, Headers: r.Headers})
 	w.tasks = append(w.tasks, t)
 	w.added++
@@ -72,17 +83,43 @@ func (w *window) add(r cluster.Record, turn int64) (t *task, ready bool) {
 	if r.Key == nil {
 		return t, true
 	}
-	previous := w.lastOfKey[t.key]
-	if w.lastOfKey[t.key] = t; previous != nil {
-		previous.next = t
+	if t.queue = w.queues[string(r.Key)]; t.queue == nil {
+		t.queue = &keyQueue{key: string(r.Key), last: t}
+		w.queues[t.queue.key] = t.queue
+		return t, true
 	}
-	return t, previous == nil
+	t.queue.last.next, t.queue.last = t, t
+	t.queue.waiting++
+	return t, false
+}
+
+// unmeasuredPerKey is how many records may wait for a key whose first attempt has not ended. That key may be much slower
+// than the others, but stopping at each short run of one key would leave workers idle.
+const unmeasuredPerKey = 8
+
+// keyBacklog estimates the share of a time limit that the waiting records of the newest task's key will take. Once a later
+// record has started, a drain has to handle them all, one at a time. Other keys were checked when they were the newest.
+func (w *window) keyBacklog(limit time.Duration) float64 {
+	if len(w.tasks) == 0 || w.tasks[len(w.tasks)-1].queue == nil {
+		return 0
+	}
+	q := w.tasks[len(w.tasks)-1].queue
+	pace := max(cmp.Or(q.pace, limit/unmeasuredPerKey), cmp.Or(w.pace, limit))
+	return float64(q.waiting) * float64(pace) / float64(max(limit, 1))
+}
+
+func (w *window) measure(t *task, took time.Duration) {
+	if w.pace = nextPace(w.pace, took); t.queue != nil {
+		t.queue.pace = max(took, nextPace(t.queue.pace, took)) // A key that slows down must stop the window at once.
+	}
 }
 
 func (w *window) finish(t *task) {
 	t.done = true
-	if w.lastOfKey[t.key] == t {
-		delete(w.lastOfKey, t.key)
+	if t.next != nil {
+		t.queue.waiting--
+	} else if t.queue != nil {
+		delete(w.queues, t.queue.key)
 	}
 	for len(w.tasks) > 0 && w.tasks[0].done {
 		w.bytes -= w.tasks[0].size

@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
@@ -61,11 +62,12 @@ func (w *workers) nextTurnLocked() int64 {
 	return w.turns
 }
 
-// fillLocked returns the share of its limit that a window uses, in records or in bytes.
+// fillLocked returns the share of its limit that a window uses, in records, in bytes or in the time that a drain would
+// take. Half of DrainTimeout is left for the running handlers and for errors of the estimate.
 func (w *workers) fillLocked(of *window) float64 {
 	c := w.consumer
 	records := float64(len(of.tasks)) / max(minWindow, windowPerWorker*float64(w.opts.Workers))
-	return max(records, float64(of.bytes)*float64(len(c.mu.partitions))/float64(c.opts.BufferBytes))
+	return max(records, of.keyBacklog(w.opts.DrainTimeout/2), float64(of.bytes)*float64(len(c.mu.partitions))/float64(c.opts.BufferBytes))
 }
 
 // dispatchLocked starts ready tasks while there are free workers.
@@ -85,8 +87,9 @@ func (w *workers) dispatchLocked() {
 // run makes one attempt at a task. The backoff after a failure occupies no worker.
 func (w *workers) run(t *task) {
 	t.attempts++
+	began := time.Now()
 	retry, err := w.opts.afterAttempt(t.window.ctx, t.record, t.attempts, w.handler(t.window.ctx, t.record))
-	w.settle(t, retry, err)
+	w.settle(t, time.Since(began), retry, err)
 	if retry {
 		sleep(t.window.ctx, backoff.Delay(t.attempts-1), nil)
 		w.consumer.mu.Lock()
@@ -98,34 +101,30 @@ func (w *workers) run(t *task) {
 }
 
 // settle records the result of an attempt, and frees its worker.
-func (w *workers) settle(t *task, retry bool, err error) {
+func (w *workers) settle(t *task, took time.Duration, retry bool, err error) {
 	w.consumer.mu.Lock()
 	defer w.consumer.mu.Unlock()
 	w.running--
 	t.window.running--
+	t.window.measure(t, took)
 	switch {
 	case retry, t.window.ctx.Err() != nil:
 	case err != nil: // Later records could not be committed, so handling them would only repeat them.
 		t.window.end, w.failure = min(t.window.end, t.number), cmp.Or(w.failure, err)
 		w.stop()
 	default:
-		w.finishLocked(t)
+		if t.window.finish(t); t.next != nil {
+			heap.Push(&w.ready, t.next)
+		}
+	}
+	if t.window.full && w.fillLocked(t.window) <= 0.5 { // Refilling in bulk spares the fetch session a change for each record.
+		t.window.full = false
+		wake(w.consumer.wakePoll)
 	}
 	w.dispatchLocked()
 	if w.progress != nil {
 		close(w.progress)
 		w.progress = nil
-	}
-}
-
-func (w *workers) finishLocked(t *task) {
-	t.window.finish(t)
-	if t.next != nil {
-		heap.Push(&w.ready, t.next)
-	}
-	if t.window.full && w.fillLocked(t.window) <= 0.5 { // Refilling in bulk spares the fetch session a change for each record.
-		t.window.full = false
-		wake(w.consumer.wakePoll)
 	}
 }
 

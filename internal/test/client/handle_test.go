@@ -102,6 +102,58 @@ func TestHandleLeavesFewGapsForAStopToFill(t *testing.T) {
 	})
 }
 
+func TestHandleRepeatsNothingWithAHotKey(t *testing.T) {
+	for name, c := range map[string]struct {
+		hot, cold time.Duration
+		from      int
+	}{
+		"equal handlers":      {500 * time.Millisecond, 500 * time.Millisecond, 0},
+		"slow handlers":       {6 * time.Second, 6 * time.Second, 0},
+		"a slow key joins in": {2 * time.Second, time.Millisecond, 100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, 1, func(t *testing.T, s *shop) {
+				records := orders(400, 400)
+				for i := c.from; i < len(records); i += 2 {
+					records[i].Key = []byte("hot")
+				}
+				must(t, s.Produce(s.ctx, records...))
+				var started atomic.Int64
+				for _, more := range []int{c.from + 1, 20} {
+					want := int(started.Load()) + more
+					stop := s.handle(consume.Options{}, consume.HandleOptions{}, func(_ context.Context, r barnabas.Record) error {
+						if started.Add(1); string(r.Key) == "hot" {
+							time.Sleep(c.hot)
+						} else {
+							time.Sleep(c.cold)
+						}
+						return nil
+					})
+					s.await(&started, want)
+					time.Sleep(4 * time.Second)
+					must(t, stop())
+					s.wantCommitted(model.Offset(started.Load()))
+				}
+			})
+		})
+	}
+}
+
+func TestHandlePassesAHotKeyThatFails(t *testing.T) {
+	inShop(t, 1, func(t *testing.T, s *shop) {
+		must(t, s.Produce(s.ctx, orders(200, 2)...))
+		var handled atomic.Int64
+		s.handle(consume.Options{}, consume.HandleOptions{Attempts: -1}, func(_ context.Context, r barnabas.Record) error {
+			if time.Sleep(10 * time.Millisecond); r.Offset == 0 && handled.Load() < 100 {
+				return errOutOfStock
+			}
+			handled.Add(1)
+			return nil
+		})
+		s.await(&handled, 200)
+	})
+}
+
 // lossyConn drops what is written while muted is true.
 type lossyConn struct {
 	net.Conn
