@@ -77,7 +77,7 @@ func (f *format[T]) Reader(source *registryclient.Source) (func([]byte) (T, erro
 	if err != nil {
 		return nil, err
 	}
-	resolved, err := avro.Resolve(writer.library, f.library)
+	resolved, prepare, err := f.resolve(writer)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,8 @@ func (f *format[T]) Reader(source *registryclient.Source) (func([]byte) (T, erro
 		if writer.isRaw {
 			data = append(binary.AppendVarint(nil, int64(len(data))), data...)
 		}
-		if err := writer.shape.CheckSize(data, registryclient.DecodedLimit(len(data), schemaBytes)); err != nil {
+		data, err := prepare(data, registryclient.DecodedLimit(len(data), schemaBytes))
+		if err != nil {
 			return value, err
 		}
 		rest, err := resolved.Decode(data, &value)
@@ -95,4 +96,20 @@ func (f *format[T]) Reader(source *registryclient.Source) (func([]byte) (T, erro
 		}
 		return value, err
 	}, nil
+}
+
+// resolve returns the decoder for a writer's data, and the function that checks the data and prepares it for that decoder.
+func (c compiled) resolve(writer compiled) (*avro.Schema, func(data []byte, limit int64) ([]byte, error), error) {
+	resolved, err := avro.Resolve(writer.library, c.library)
+	if err == nil {
+		return resolved, func(data []byte, limit int64) ([]byte, error) { return data, writer.shape.CheckSize(data, limit) }, nil
+	}
+	narrowed := avroschema.Narrow(c.shape, writer.shape)
+	if narrowed == nil {
+		return nil, nil, err
+	}
+	if resolved, err = avroschema.ForLibrary(narrowed.Text(), nil); err == nil {
+		resolved, err = avro.Resolve(resolved, c.library)
+	}
+	return resolved, narrowed.Convert, err
 }

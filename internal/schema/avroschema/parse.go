@@ -27,6 +27,7 @@ type Schema struct {
 	size       int
 	element    *Schema // The element type of an array, or the value type of a map.
 	branches   []*Schema
+	choices    []choice // Set only in the unions and enums of a Narrowed.
 	properties jsontree.Object
 	referenced bool // The type is defined by a referenced schema.
 }

@@ -122,6 +122,61 @@ func TestTypedRecords(t *testing.T) {
 	}
 }
 
+func TestAvroRejectsOnlyValuesThatTheReaderLacks(t *testing.T) {
+	t.Parallel()
+	o, _ := startRegistry(t)
+	enum := func(symbols string) string { return `{"type":"enum","name":"E","symbols":[` + symbols + `]}` }
+	record := func(name string, types ...string) string {
+		for i := range types {
+			types[i] = fmt.Sprintf(`{"name":"%c","type":%s}`, 'a'+i, types[i])
+		}
+		return fmt.Sprintf(`{"type":"record","name":%q,"fields":[%s]}`, name, strings.Join(types, ","))
+	}
+	var many string
+	for i := range 70 { // Later indexes take two bytes.
+		many += fmt.Sprintf(`"S%d",`, i)
+	}
+	type object = map[string]any
+	for topic, c := range map[string]struct {
+		writer, reader string
+		known, unknown any
+		want           string
+	}{
+		"symbol":   {enum(many + `"A","B"`), enum(`"B","A"`), "B", "S1", "B"},
+		"branch":   {`["string","null","int"]`, `["null","long"]`, 7, "K.", "7"},
+		"null":     {`["string","null"]`, `["null","long"]`, nil, "K.", "<nil>"},
+		"optional": {`["null","int"]`, `"int"`, 7, nil, "7"},
+		"wide":     {`["string","null","int"]`, `["null","int"]`, 7, "K.", "7"},
+		"array":    {`{"type":"array","items":["string","int"]}`, `{"type":"array","items":"int"}`, []any{1, 2}, []any{1, "K."}, "[1 2]"},
+		"ignored": {
+			record("shop.R", enum(`"X","A"`), `"E"`), record("shop.R", enum(`"A"`)),
+			object{"a": "A", "b": "X"}, object{"a": "X", "b": "A"}, "map[a:A]",
+		},
+		"recursive": {
+			record("R", `["int","R","null"]`), record("R", `["null","R"]`),
+			object{"a": object{"a": nil}}, object{"a": object{"a": 1}}, "map[a:map[a:<nil>]]",
+		},
+		"incompatible": {
+			`[` + record("R", record("S", `["R","null"]`), `"string"`) + `,"S"]`, `[` + record("R", record("S", `["R","null"]`), `"int"`) + `,"S"]`,
+			object{"a": nil}, object{"a": object{"a": nil}, "b": "K."}, "map[a:<nil>]",
+		},
+	} {
+		writer, err := avro.New[any](t.Context(), o, c.writer)
+		must(t, err)
+		reader, err := avro.New[any](t.Context(), o, c.reader)
+		must(t, err)
+		r := encoded(t, writer, topic, c.known)
+		for range 2 { // Decode must not change the record.
+			if got, err := reader.Decode(t.Context(), r); err != nil || fmt.Sprint(got) != c.want {
+				t.Errorf("%s: %v is read as %v, %v", topic, c.known, got, err)
+			}
+		}
+		if got, err := reader.Decode(t.Context(), encoded(t, writer, topic, c.unknown)); !errors.Is(err, schema.ErrInvalid) {
+			t.Errorf("%s: %v is read as %v, %v", topic, c.unknown, got, err)
+		}
+	}
+}
+
 // Whatever follows a schema ID is decoded or rejected as invalid.
 func FuzzTypedRecords(f *testing.F) {
 	o, _ := startRegistry(quietTB{f})
