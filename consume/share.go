@@ -37,7 +37,7 @@ type ShareOptions struct {
 	// default, Poll also accepts the records of the previous Poll that have not been acknowledged.
 	Explicit bool
 
-	// MaxRecords limits the records that one Poll returns; 0 means 500.
+	// MaxRecords limits the records that one Poll returns; 0 means 500, or with Handle as many as its workers need.
 	MaxRecords int
 	// RecordLimit makes the consumer acquire no more records than Poll returns (share.acquire.mode=record_limit,
 	// KIP-1206). Use it if records take long to process. By default the consumer acquires whole batches from all brokers
@@ -57,6 +57,8 @@ type ShareOptions struct {
 	// Observers are notified of the records that Poll returns.
 	Observers []Observer
 }
+
+func (o *ShareOptions) pollRecords() int { return cmp.Or(o.MaxRecords, 500) }
 
 func (o *ShareOptions) validate() error {
 	switch {
@@ -145,7 +147,7 @@ func NewShare(c ShareCluster, o ShareOptions) *ShareConsumer {
 	}
 	s.mu.fatal, s.mu.names, s.mu.staleTopics = o.validate(), map[model.TopicID]string{}, map[string]bool{}
 	o.Topics = slices.Compact(slices.Sorted(slices.Values(o.Topics)))
-	o.MaxRecords, o.MaxBytes = cmp.Or(o.MaxRecords, 500), cmp.Or(o.MaxBytes, 16<<20)
+	o.MaxBytes = cmp.Or(o.MaxBytes, 16<<20)
 	o.MaxWait, o.MaxPollInterval = cmp.Or(o.MaxWait, 500*time.Millisecond), cmp.Or(o.MaxPollInterval, 5*time.Minute)
 	s.opts = o
 	s.ctx, s.stop = context.WithCancel(context.Background())
@@ -159,7 +161,7 @@ func NewShare(c ShareCluster, o ShareOptions) *ShareConsumer {
 // Poll can be called again after any error, except [ErrClosed] and an error with which the coordinator has rejected
 // the member.
 func (c *ShareConsumer) Poll(ctx context.Context) ([]Delivery, error) {
-	return c.poll(ctx, c.opts.MaxRecords, c.opts.MaxRecords)
+	return c.poll(ctx, c.opts.pollRecords(), c.opts.pollRecords())
 }
 
 // PollUpTo is like Poll, but returns at most n records, such as one for each idle worker.
@@ -167,7 +169,7 @@ func (c *ShareConsumer) PollUpTo(ctx context.Context, n int) ([]Delivery, error)
 	if n < 1 {
 		return nil, fmt.Errorf("consume: PollUpTo needs a limit of at least 1, not %d", n)
 	}
-	n = min(n, c.opts.MaxRecords)
+	n = min(n, c.opts.pollRecords())
 	return c.poll(ctx, n, n)
 }
 
@@ -176,7 +178,7 @@ func (c *ShareConsumer) PollUpTo(ctx context.Context, n int) ([]Delivery, error)
 func (c *ShareConsumer) Records(ctx context.Context) iter.Seq2[Delivery, error] {
 	return func(yield func(Delivery, error) bool) {
 		for {
-			switch deliveries, err := c.poll(ctx, 1, c.opts.MaxRecords); {
+			switch deliveries, err := c.poll(ctx, 1, c.opts.pollRecords()); {
 			case err != nil:
 				if !yield(Delivery{}, err) || ctx.Err() != nil || c.isTerminated() {
 					return

@@ -1,18 +1,24 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"math"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 )
 
-// locksPerWorker lets the workers continue during a fetch. More would keep records from idle members.
-const locksPerWorker = 4
+// Records are acquired ahead, so that the workers continue during a fetch. More than these limits would keep records from
+// idle members, and delay a stop.
+const (
+	locksPerWorker = 8
+	maxWorkAhead   = time.Second
+)
 
 // acceptLinger is how long a handled record waits for a fetch. A crash repeats the records of that time.
 const acceptLinger = 50 * time.Millisecond
@@ -23,23 +29,36 @@ type shareWorkers struct {
 	opts     HandleOptions
 	handler  func(context.Context, Delivery) error
 
-	starting context.Context // No attempt starts after it has ended.
+	active   context.Context // No fetch or retry starts after it has ended.
 	stop     context.CancelFunc
-	failure  atomic.Pointer[error] // The error of the first record that could not be handled.
+	starting context.Context // No first attempt starts after it has ended.
+
+	fetching chan struct{} // Held from the start of a fetch until its records are counted.
+	failure  error         // The error of the record that ended Handle. fetching guards it.
 
 	running    chan struct{} // A semaphore for the calls of the handler.
-	held       atomic.Int64  // The records that are polled but not finished.
-	finished   chan struct{}
+	wakeFeed   chan struct{}
 	linger     *time.Timer // Calls acceptNow.
 	goroutines sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		held        int // The records that are polled but not finished.
+		untried     int // Those of them whose first attempt has not ended.
+		redelivered int // Those of them with a delivery count above 1.
+		pace        time.Duration
+	}
 }
 
 // Handle calls handler for each record until ctx ends, and then closes the consumer. It returns nil after an orderly
 // stop. It implies [ShareOptions.Explicit] and [ShareOptions.RecordLimit], and the application must not poll or acknowledge.
 //
-// Handlers run concurrently and in no order. Handle acquires at most four records for each worker, renews their locks,
-// and accepts a record when its handler or DeadLetter returns nil. Retries keep the lock, so they do not count against
-// the group's delivery limit. When Handle ends, running handlers finish, and all other records are released.
+// Handlers run concurrently and in no order. Handle acquires about a second's work ahead, and at most eight records for
+// each worker. It renews their locks, and accepts a record when its handler or DeadLetter returns nil.
+//
+// The broker drops a record that is released at the group's delivery limit, so Handle avoids releases. Retries keep the
+// lock. At a stop, acquired records still get their first attempt if it can start within half of DrainTimeout. While
+// Handle holds a redelivered record, a failed last attempt does not end it: it calls OnError, and starts the attempts again.
 //
 // A handler's context has the values of ctx. It is canceled only after DrainTimeout, or when a renewal finds that the
 // lock is lost. Handle waits until all handlers have returned.
@@ -48,24 +67,37 @@ func (c *ShareConsumer) Handle(ctx context.Context, o HandleOptions, handler fun
 	if err := c.prepareHandle(o); err != nil {
 		return err
 	}
-	w := &shareWorkers{consumer: c, opts: o, handler: handler, running: make(chan struct{}, o.Workers), finished: make(chan struct{}, 1)}
-	w.starting, w.stop = context.WithCancel(ctx)
+	w := &shareWorkers{
+		consumer: c, opts: o, handler: handler,
+		fetching: make(chan struct{}, 1), running: make(chan struct{}, o.Workers), wakeFeed: make(chan struct{}, 1),
+	}
+	w.active, w.stop = context.WithCancel(ctx)
 	w.linger = time.AfterFunc(acceptLinger, c.acceptNow)
 	handling, abandon := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abandon(nil)
+	starting, stopStarting := context.WithCancel(handling)
+	defer stopStarting()
+	w.starting = starting
+	var drain sync.WaitGroup
+	drain.Go(func() {
+		if <-w.active.Done(); backoff.Sleep(handling, o.DrainTimeout/2) {
+			stopStarting()
+		}
+		if backoff.Sleep(handling, o.DrainTimeout/2) && len(w.running) > 0 {
+			abandon(o.drainTimeoutError())
+		}
+	})
 	err := w.feed(handling)
 	w.stop()
-	limit := time.AfterFunc(o.DrainTimeout, func() { abandon(o.drainTimeoutError()) })
 	w.goroutines.Wait()
-	limit.Stop()
+	drainErr := context.Cause(handling)
+	abandon(nil)
+	drain.Wait()
 	w.linger.Stop()
 	c.acceptNow()
-	if failure := w.failure.Load(); failure != nil {
-		err = errors.Join(*failure, err)
-	}
 	closeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.opts.MaxWait+requestTimeout)
 	defer cancel()
-	return errors.Join(err, context.Cause(handling), c.Close(closeCtx))
+	return errors.Join(w.failure, err, drainErr, c.Close(closeCtx))
 }
 
 // prepareHandle keeps the consumer from buffering whole batches. Their locks would expire behind slow handlers, until the
@@ -87,70 +119,167 @@ func (c *ShareConsumer) prepareHandle(o HandleOptions) error {
 
 // feed polls for as many records as there is room for.
 func (w *shareWorkers) feed(handling context.Context) error {
-	for w.starting.Err() == nil {
-		room := locksPerWorker*w.opts.Workers - int(w.held.Load())
-		if room <= w.opts.Workers/2 { // A fetch for each finished record would cost more than handling it.
+	for w.active.Err() == nil {
+		if room, wait := w.nextPoll(); room == 0 {
 			select {
-			case <-w.finished:
-			case <-w.starting.Done():
+			case <-w.wakeFeed:
+			case <-w.active.Done():
 			}
-			continue
+		} else if err := w.poll(handling, room, wait); err != nil {
+			return err
 		}
-		deliveries, err := w.consumer.PollUpTo(w.starting, room)
+	}
+	return nil
+}
+
+// nextPoll returns how many records to acquire now, and how long to wait for them.
+func (w *shareWorkers) nextPoll() (room int, wait time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	workers, ahead := w.opts.Workers, 0
+	if w.mu.pace > 0 {
+		ahead = int(float64(workers) * min(locksPerWorker, float64(min(maxWorkAhead, w.opts.DrainTimeout/4))/float64(w.mu.pace)))
+	}
+	switch room = min(workers+ahead-w.mu.untried, locksPerWorker*workers-w.mu.held); {
+	case room <= min(workers, ahead)/2: // A fetch for each finished record would cost more than handling it.
+		return 0, 0
+	case w.mu.held == 0:
+		return room, w.consumer.opts.MaxPollInterval
+	}
+	// Acceptances wait behind a fetch, and at the partition's lock limit that fetch waits for them.
+	return room, max(acceptLinger, min(w.mu.pace, w.consumer.opts.MaxWait))
+}
+
+// errPollEnded tells the end of a poll from the timeout of a request.
+var errPollEnded = errors.New("consume: the poll has ended")
+
+// poll starts the records of one poll. That includes those of a fetch that outlasts it, which Close would release. It
+// returns only errors that have ended the consumer.
+func (w *shareWorkers) poll(handling context.Context, room int, wait time.Duration) error {
+	w.fetching <- struct{}{}
+	defer func() { <-w.fetching }()
+	ctx, cancel := context.WithTimeoutCause(w.active, wait, errPollEnded)
+	defer cancel()
+	room = min(room, cmp.Or(w.consumer.opts.MaxRecords, math.MaxInt32))
+	deliveries, err := w.consumer.poll(ctx, room, room)
+	for ; len(deliveries) > 0 || err != nil; deliveries, err = w.consumer.pollAcquired() {
 		switch {
-		case err == nil, errors.Is(err, context.Cause(w.starting)):
+		case err == nil:
 		case w.consumer.isTerminated():
 			return err
-		default:
+		case !errors.Is(err, context.Cause(ctx)):
 			w.opts.OnError(err)
 		}
-		w.held.Add(int64(len(deliveries)))
 		for _, d := range deliveries {
 			d.Record = cloneRecord(d.Record)
+			w.count(d, 1, 1)
 			w.goroutines.Go(func() { w.run(handling, d) })
 		}
 	}
 	return nil
 }
 
+// pollAcquired is like Poll, but starts no fetch. It returns nothing once all fetches have ended or stalled.
+func (c *ShareConsumer) pollAcquired() ([]Delivery, error) {
+	for {
+		var wait time.Duration
+		c.mu.Lock()
+		for _, s := range c.mu.sessions {
+			wait = max(wait, time.Until(s.fetchOverdue))
+		}
+		c.mu.Unlock()
+		if deliveries, _, err := c.takeDeliveries(c.ctx, math.MaxInt, 0); len(deliveries) > 0 || err != nil || wait == 0 {
+			c.observe(deliveries)
+			return deliveries, err
+		}
+		sleep(c.ctx, wait, c.wakePoll)
+	}
+}
+
+// count adds to the numbers of held and untried records.
+func (w *shareWorkers) count(d Delivery, held, untried int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.held += held
+	w.mu.untried += untried
+	if d.Count > 1 {
+		w.mu.redelivered += held
+	}
+	wake(w.wakeFeed)
+}
+
 // run makes all attempts at a record. The backoff after a failure occupies no worker.
 func (w *shareWorkers) run(ctx context.Context, d Delivery) {
-	defer wake(w.finished)
-	defer w.held.Add(-1)
+	defer w.count(d, -1, 0)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w.goroutines.Go(func() {
+	w.goroutines.Add(1)
+	renewal := time.AfterFunc(untilRenewal(d), func() { // Most records finish before they need this goroutine.
+		defer w.goroutines.Done()
 		w.keepLock(ctx, d)
 		cancel()
 	})
-	for attempt := 1; w.attempt(ctx, d, attempt); attempt++ {
-		backoff.Sleep(w.starting, backoff.Delay(attempt-1))
+	defer func() {
+		if renewal.Stop() {
+			w.goroutines.Done()
+		}
+	}()
+	retry, err := w.attempt(ctx, w.starting, d, 1)
+	w.count(d, 0, -1)
+	for failures, number := 0, 2; err != nil && ctx.Err() == nil; failures, number = failures+1, number+1 {
+		if !retry {
+			if w.tryToEnd(err) {
+				return
+			}
+			w.opts.OnError(fmt.Errorf("%w; retrying, because a release could take redelivered records to the delivery limit", err))
+			number = 1
+		}
+		backoff.Sleep(w.active, backoff.Delay(failures))
+		retry, err = w.attempt(ctx, w.active, d, number)
 	}
 }
 
-func (w *shareWorkers) attempt(ctx context.Context, d Delivery, number int) (retry bool) {
-	if acquire(w.starting, w.running) != nil {
-		return false
+// attempt calls the handler, unless allowed ends before a worker is free.
+func (w *shareWorkers) attempt(ctx, allowed context.Context, d Delivery, number int) (retry bool, err error) {
+	if acquire(allowed, w.running) != nil {
+		return false, nil
 	}
 	defer func() { <-w.running }()
-	if w.starting.Err() != nil || !w.consumer.holds(d) {
-		return false
+	if allowed.Err() != nil || !w.consumer.holds(d) {
+		return false, nil
 	}
-	retry, err := w.opts.afterAttempt(ctx, d.Record, number, w.handler(ctx, d))
-	switch {
-	case retry, ctx.Err() != nil:
-	case err != nil:
-		w.failure.CompareAndSwap(nil, new(err))
-		w.stop()
-	default:
+	began := time.Now()
+	if retry, err = w.opts.afterAttempt(ctx, d.Record, number, w.handler(ctx, d)); err == nil && ctx.Err() == nil {
 		w.acceptLater(d)
 	}
-	return retry
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.pace = nextPace(w.mu.pace, time.Since(began))
+	return retry, err
 }
 
-// keepLock renews a record's lock halfway to each deadline, until ctx ends or the lock is lost.
+// tryToEnd ends Handle with a record's error, unless the broker might then drop records. A member is not told the delivery
+// limit, which is at least 2, so only a first delivery is safe to release.
+func (w *shareWorkers) tryToEnd(err error) bool {
+	w.fetching <- struct{}{}
+	defer func() { <-w.fetching }()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.mu.redelivered > 0 && w.active.Err() == nil {
+		return false
+	}
+	w.failure = cmp.Or(w.failure, err)
+	w.stop()
+	return true
+}
+
+func untilRenewal(d Delivery) time.Duration {
+	return max(time.Until(d.Deadline())/2, cluster.RetryPause)
+}
+
+// keepLock renews a record's lock now and halfway to each deadline, until ctx ends or the lock is lost.
 func (w *shareWorkers) keepLock(ctx context.Context, d Delivery) {
-	for backoff.Sleep(ctx, max(time.Until(d.Deadline())/2, cluster.RetryPause)) {
+	for ; ctx.Err() == nil; backoff.Sleep(ctx, untilRenewal(d)) {
 		err := w.consumer.Acknowledge(ctx, Renew, d)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, errAcknowledged) {
 			w.opts.OnError(err)

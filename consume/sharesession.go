@@ -222,6 +222,7 @@ func sendOnSession[R wire.Response](s *shareSession, q wire.Request, wait time.D
 			}
 		}
 		c.dispatchLocked()
+		wake(c.wakePoll) // Handle also waits for fetches that bring no records.
 	})
 }
 

@@ -63,7 +63,7 @@ func handleIn(protocol group.Protocol) func(context.Context, *trial) error {
 func handleShares(ctx context.Context, x *trial) error {
 	c := x.ShareConsumer(consume.ShareOptions{Group: x.name, Topics: []string{x.name}})
 	return c.Handle(ctx, consume.HandleOptions{Workers: 1, OnError: x.note}, func(_ context.Context, d consume.Delivery) error {
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Duration(1+d.Offset%3) * 100 * time.Millisecond) // Some acceptances then miss a fetch, and need ShareAcknowledge.
 		return x.deliver(d.Record)
 	})
 }

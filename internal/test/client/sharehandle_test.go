@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/consume"
 )
 
@@ -74,6 +75,57 @@ func TestShareHandleSkipsNothing(t *testing.T) {
 		must(t, s.handleShares(30*time.Second, consume.HandleOptions{DeadLetter: s.DeadLetterTopic("failed")}, failFirst))
 		if s.wantSharesLeft(0); recordCount(t, s.Client, "failed") != 1 {
 			t.Error("want one dead letter")
+		}
+	})
+}
+
+func TestShareHandleLosesNothingInARestartLoop(t *testing.T) {
+	for name, c := range map[string]struct {
+		failEvery  int
+		deadLetter func(context.Context, barnabas.Record, error) error
+	}{
+		"one record fails": {failEvery: 100},
+		"some fail":        {failEvery: 7},
+		"all fail":         {failEvery: 1},
+		"DeadLetter fails": {7, func(_ context.Context, _ barnabas.Record, cause error) error { return cause }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, 1, func(t *testing.T, s *shop) {
+				s.fill(0, 60)
+				var handled atomic.Int64
+				handler := func(_ context.Context, d consume.Delivery) error {
+					if time.Sleep(300 * time.Millisecond); int(d.Offset)%c.failEvery == 0 {
+						return errOutOfStock
+					}
+					handled.Add(1)
+					return nil
+				}
+				for end := time.Now().Add(45 * time.Second); time.Now().Before(end); {
+					t.Log(s.handleShares(time.Until(end), consume.HandleOptions{Workers: 2, Attempts: 1, DeadLetter: c.deadLetter}, handler))
+				}
+				if s.wantSharesLeft(60 - handled.Load()); c.failEvery == 100 && handled.Load() != 59 {
+					t.Errorf("%d records have passed the one that fails", handled.Load())
+				}
+			})
+		})
+	}
+}
+
+func TestShareHandleFinishesWhatItHasAcquired(t *testing.T) {
+	inShop(t, 1, func(t *testing.T, s *shop) {
+		startAtEarliest(t, s.Client, "packers")
+		// The first member stops while its fetch waits, and the others while records wait for a worker.
+		time.AfterFunc(20*time.Second+time.Millisecond, func() { s.fill(0, 500) })
+		for _, took := range []time.Duration{time.Second, 200 * time.Millisecond, 15 * time.Second, time.Second} {
+			ctx, cancel := context.WithCancel(s.ctx)
+			time.AfterFunc(20*time.Second, cancel)
+			c := s.ShareConsumer(consume.ShareOptions{Group: "packers", Topics: []string{"orders"}, MaxWait: 7 * time.Second})
+			must(t, c.Handle(ctx, consume.HandleOptions{Workers: 2}, func(_ context.Context, d consume.Delivery) error {
+				if time.Sleep(took); d.Count > 1 {
+					t.Errorf("offset %d has the delivery count %d", d.Offset, d.Count)
+				}
+				return nil
+			}))
 		}
 	})
 }
