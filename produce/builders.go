@@ -18,6 +18,7 @@ type spareBuilders struct {
 	// surplus serves a producer whose buffer fills and drains in waves. Only batches that are likely to be filled get
 	// these, or thousands of small batches could each hold the memory of a full one.
 	surplus sync.Pool
+	filler  []byte // Makes a new builder grow. Allocating it each time would double the cost of that.
 }
 
 func (s *spareBuilders) take() (b *record.Builder) {
@@ -38,7 +39,10 @@ func (s *spareBuilders) takeFor(size int) *record.Builder {
 		return b
 	}
 	b := s.take()
-	_ = b.Add(record.Record{Value: make([]byte, min(size, maxSpareBuilderBytes))}) // Reset keeps the memory.
+	if size = min(size, maxSpareBuilderBytes); len(s.filler) != size {
+		s.filler = make([]byte, size)
+	}
+	_ = b.Add(record.Record{Value: s.filler}) // Reset keeps the memory.
 	b.Reset(record.BuilderOptions{})
 	return b
 }
