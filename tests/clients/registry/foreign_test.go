@@ -66,6 +66,9 @@ func expectLetters(t *testing.T, url string, lines []string, count int) {
 		if text, err := registry.DecodePayload(t.Context(), p); err != nil || string(text) != `{"to":"the castle"}` {
 			t.Errorf("%s: got %s, %v", line, text, err)
 		}
+		if to, err := readLetter(t, url, p); err != nil || to != "the castle" {
+			t.Errorf("%s: the codec reads %q, %v", line, to, err)
+		}
 	}
 }
 

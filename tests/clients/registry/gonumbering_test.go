@@ -9,8 +9,13 @@ import (
 
 	"github.com/jhump/protoreflect/desc/protoparse"
 	"github.com/jhump/protoreflect/desc/protoprint"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/schema"
+	"github.com/barnabas-log/barnabas/schema/protobuf"
 )
 
 // asGoSerializer returns the text that Confluent's Go serializer registers for a file, and the index that it writes for
@@ -48,11 +53,30 @@ func testGoNumbering(t *testing.T, url string) {
 			warned, s := false, serde.Schema{Type: "PROTOBUF", Text: text}
 			registry.Warn = func(string) { warned = true }
 			must(t, registry.Do(t.Context(), http.MethodPost, "subjects/events/versions", s, &s))
-			got, err := registry.Decode(t.Context(), append(binary.BigEndian.AppendUint32([]byte{0}, s.ID), 4, 0, byte(2*index), 8, 7))
+			r := cluster.Record{Value: append(binary.BigEndian.AppendUint32([]byte{0}, s.ID), 4, 0, byte(2*index), 8, 7)}
+			if got, err := readFirstField(t, url, "message Event {"+body+"}", "Event."+name, r); err != nil || got != "7" {
+				t.Errorf("%s: the codec reads %s as %s, %v", body, name, got, err)
+			}
+			got, err := registry.Decode(t.Context(), r.Value)
 			must(t, err)
 			if string(got) != fmt.Sprintf(`{%q:7}`, name) && (body == remedy || !warned) {
 				t.Errorf("%s: %s is read as %s; warned: %v", body, name, got, warned)
 			}
 		}
 	}
+}
+
+// readFirstField decodes a record with the codec for a message of a proto3 file.
+func readFirstField(t *testing.T, url, text, message string, r cluster.Record) (string, error) {
+	file, err := protoschema.Compile(`syntax = "proto3"; `+text, nil)
+	must(t, err)
+	kind, err := file.Types.FindMessageByName(protoreflect.FullName(message))
+	must(t, err)
+	codec, err := protobuf.New(schema.Options{URL: url}, kind.New().Interface())
+	must(t, err)
+	value, err := codec.Decode(t.Context(), r)
+	if err != nil {
+		return "", err
+	}
+	return value.ProtoReflect().Get(kind.Descriptor().Fields().Get(0)).String(), nil
 }

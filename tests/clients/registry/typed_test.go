@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
+	"testing"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -68,4 +70,24 @@ func rewrite[T any](x crossing, codec schema.Codec[T], c crossCase, theirs strin
 		c.Ours = ""
 	}
 	return c
+}
+
+// readLetter returns the addressee of a letter, as the codec for the topic's format reads it.
+func readLetter(t *testing.T, url string, p serde.Payload) (string, error) {
+	type letter struct {
+		To string `avro:"to" json:"to"`
+	}
+	o, r := schema.Options{URL: url}, cluster.Record{Topic: p.Topic, Value: p.Data, Headers: p.Headers}
+	codec, err := jsonschema.New[letter](t.Context(), o, `{}`)
+	switch {
+	case p.Topic == "js-protobuf":
+		return readFirstField(t, url, `message Letter { string to = 1; }`, "Letter", r)
+	case strings.HasSuffix(p.Topic, "protobuf"):
+		return readFirstField(t, url, `package castle; message Letter { string to = 1; }`, "castle.Letter", r)
+	case strings.HasSuffix(p.Topic, "avro"):
+		codec, err = avro.New[letter](t.Context(), o, `{"type":"record","name":"Letter","fields":[{"name":"to","type":"string"}]}`)
+	}
+	must(t, err)
+	value, err := codec.Decode(t.Context(), r)
+	return value.To, err
 }
