@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -45,6 +45,9 @@ func libraries() []library {
 // compareClients produces to one broker with each client library, and measures the client's cost and latency per
 // record.
 func compareClients() error {
+	if _, err := regexp.Compile(*only); err != nil {
+		return fmt.Errorf("-only: %w", err)
+	}
 	b := startBarnabas()
 	defer b.close()
 	for _, load := range clientLoads(4) {
@@ -54,7 +57,7 @@ func compareClients() error {
 	}
 	for _, l := range libraries() {
 		name := "latency, 10,000/s, " + l.name
-		if !strings.Contains(name, *only) {
+		if !selects(name) {
 			continue
 		}
 		if err := measureLatency(b.addr, name, l); err != nil {
@@ -63,6 +66,9 @@ func compareClients() error {
 	}
 	return errors.Join(compareReaders(b.addr), measureHandlers(b.addr))
 }
+
+// selects reports whether -only, which is a regular expression with -clients, matches a run's name.
+func selects(name string) bool { return regexp.MustCompile(*only).MatchString(name) }
 
 // clientLoad is what the clients produce or consume.
 type clientLoad struct {
@@ -102,7 +108,7 @@ const clientRounds = 7
 
 // compareCosts prints the CPU cost of the runs that -only selects, each of which handles n records.
 func compareCosts(n int, prepare func() error, runs map[string]func() error) error {
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(runs)), func(name string) bool { return !strings.Contains(name, *only) })
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(runs)), func(name string) bool { return !selects(name) })
 	if len(names) == 0 {
 		return nil
 	}
@@ -127,7 +133,7 @@ func compareCosts(n int, prepare func() error, runs map[string]func() error) err
 
 func compareProducers(addr string, load clientLoad) error {
 	topic, text, runs := load.topic("write"), orderText(), map[string]func() error{}
-	for _, l := range libraries() {
+	for _, l := range append(libraries(), library{bareLoop, bareProducer}) {
 		runs[fmt.Sprintf("produce, %s, %s", load, l.name)] = func() error { return l.write(addr, topic, load, text) }
 	}
 	return compareCosts(load.records(), func() error {

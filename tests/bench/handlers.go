@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,7 +22,7 @@ const (
 
 // measureHandlers compares the rate of Handle with that of workers that never wait for a record.
 func measureHandlers(addr string) error {
-	if !strings.Contains("handle", *only) {
+	if !selects("handle") {
 		return nil
 	}
 	ctx, topics := context.Background(), []string{"handled"}

@@ -43,7 +43,7 @@ var (
 	chainMode      = flag.Bool("chain", false, "measure the leader's cost of replication, with and without a chain")
 	failoverMode   = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
 	secureMode     = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
-	clientsMode    = flag.Bool("clients", false, "measure client libraries for Go instead")
+	clientsMode    = flag.Bool("clients", false, "measure client libraries for Go instead; -only is then a regular expression")
 	mirrorMode     = flag.Bool("mirror", false, "measure a mirror beside MirrorMaker 2 instead; needs Java and Maven")
 	sharesMode     = flag.Bool("shares", false, "measure share groups instead")
 	topics         = flag.Int("topics", 0, "measure a broker with this many topics instead")

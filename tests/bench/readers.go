@@ -20,7 +20,7 @@ type reader struct {
 }
 
 func readers() []reader {
-	return []reader{{"barnabas", ourReader(false)}, {"barnabas, Reuse", ourReader(true)}, {"franz-go", franzReader}, {"sarama", saramaReader}}
+	return []reader{{"barnabas", ourReader(false)}, {"barnabas, Reuse", ourReader(true)}, {"franz-go", franzReader}, {"sarama", saramaReader}, {bareLoop, bareReader}}
 }
 
 // compareReaders consumes the same records with each client library, and measures the client's cost per record.
