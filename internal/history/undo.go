@@ -53,6 +53,8 @@ func (e *Entry) mayUndo(permits Permits) bool {
 	case OffsetsReset, ShareOffsetsReset, OffsetsDeleted, GroupDeleted:
 		deletes := slices.ContainsFunc(e.Changes, func(c Change) bool { return c.Before == nil })
 		return onTopic(acl.Read) && permits(acl.Read, acl.Group, e.Name) && (!deletes || permits(acl.Delete, acl.Group, e.Name))
+	case SettingChanged:
+		return e.TopicState != TopicKept || permits(acl.AlterConfigs, acl.Topic, e.Name)
 	case SchemaRegistered:
 		return onTopic(acl.Delete)
 	case SchemaDeleted:

@@ -58,15 +58,14 @@ func (f *undoFlags) run(cmd *cobra.Command, args []string) error {
 	if err := f.Print(cmd.OutOrStdout(), plan, func(out io.Writer) error { return printPlan(out, plan) }); err != nil {
 		return err
 	}
-	for _, warning := range plan.Warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
-	}
+	cmdline.Warn(cmd, plan.Warnings...)
 	if !f.isDryRun && len(plan.Steps) > 0 {
 		if err := cmdline.Confirm(cmd, f.yes, "Undo these changes?"); err != nil {
 			return err
 		}
-		if err := plan.Apply(cmd.Context(), f.Timeout); err != nil {
-			return fmt.Errorf("%w; to continue, run the command again", err)
+		err := plan.Apply(cmd.Context(), f.Timeout)
+		if cmdline.Warn(cmd, plan.Aborted...); err != nil {
+			return fmt.Errorf("%w\nto continue, run the command again", err)
 		}
 		fmt.Fprintln(cmd.ErrOrStderr(), "undone")
 	}

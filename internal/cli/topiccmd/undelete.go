@@ -112,9 +112,7 @@ lack records. The topic exists nonetheless.`,
 		} else if err != nil {
 			return fmt.Errorf("undelete %s: %w", t.Name, err)
 		}
-		if len(r.Aborted) > 0 {
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: aborted the transactions that were open in %s; they may have committed elsewhere\n", undelete.PartitionList(r.Aborted))
-		}
+		cmdline.Warn(cmd, r.Warnings()...)
 		return errors.Join(f.Printf(cmd, r, "undeleted %s%s\n", t.Name, phrase.If(name != t.Name, " as "+name)), r.Shortfall())
 	})
 	cmd.Flags().StringVar(&as, "as", "", "give the topic another `NAME`")

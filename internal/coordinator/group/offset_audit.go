@@ -1,8 +1,7 @@
 package group
 
 import (
-	"slices"
-
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -21,6 +20,8 @@ type OffsetChange struct {
 	Before, After int64
 	// IsNewTopic means that the group had no offset in the topic.
 	IsNewTopic bool
+	// KeptID is set if the topic is deleted but kept. Another topic may have its name.
+	KeptID model.TopicID
 }
 
 // note must be called before the request's records are applied. g is nil if the group does not exist yet.
@@ -68,9 +69,13 @@ func (m *offsetManager) auditDeleteGroups(a *OffsetAudit, ids []string) {
 		if a == nil || g == nil {
 			continue
 		}
-		for _, topic := range slices.DeleteFunc(g.offsets.topics(), isKeptName) {
+		for _, topic := range g.offsets.topics() {
 			for _, c := range g.offsets[topic].sorted() {
-				a.note(g, id, topic, c.partition, -1)
+				if k := m.image.KeptTopic(m.image.LatestID(c.topicID)); k != nil {
+					a.Changes = append(a.Changes, OffsetChange{Group: id, Topic: k.Name, KeptID: k.ID, Partition: c.partition, Before: c.offset, After: -1})
+				} else if !isKeptName(topic) {
+					a.note(g, id, topic, c.partition, -1)
+				}
 			}
 		}
 	}

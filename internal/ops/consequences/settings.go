@@ -1,6 +1,7 @@
 package consequences
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -20,6 +21,19 @@ import (
 type Settings struct {
 	Resource dynconfig.Resource
 	*dynconfig.Alteration
+	// OfKeptTopic has the values of a topic that cannot be described until it is undeleted. A nil value is not set.
+	OfKeptTopic map[string]*string
+}
+
+// values is like settingValues, but also works for a kept topic.
+func (s Settings) values(ctx context.Context, client *admin.Client, name string, key config.Key) (current, inherited string) {
+	if s.OfKeptTopic == nil {
+		return settingValues(ctx, client, s.Resource, name, key.Default)
+	}
+	if inherited = key.Default; len(key.Synonyms) > 0 {
+		inherited, _ = settingValues(ctx, client, dynconfig.BrokerDefaults(), key.Synonyms[0].Name, key.Default)
+	}
+	return *cmp.Or(s.OfKeptTopic[name], &inherited), inherited
 }
 
 func (s Settings) assess(ctx context.Context, c *Cluster) (r Report) {
@@ -29,7 +43,7 @@ func (s Settings) assess(ctx context.Context, c *Cluster) (r Report) {
 		if key.Risk == config.NoRisk {
 			continue
 		}
-		before, inherited := settingValues(ctx, c.Admin, s.Resource, name, key.Default)
+		before, inherited := s.values(ctx, c.Admin, name, key)
 		after := s.ResultFor(name, before, inherited)
 		changed[key.Name] = after
 		if name == dynconfig.MinISRKey && s.Resource.Name == "" && before == "1" && slices.Contains(s.Set, dynconfig.Pair{Key: name, Value: "1"}) {
@@ -49,7 +63,7 @@ func (s Settings) assess(ctx context.Context, c *Cluster) (r Report) {
 			r.Risks, expires = append(r.Risks, text), expires || slices.Contains(retentionKeys(), key.Name)
 		}
 	}
-	if expires {
+	if expires && s.OfKeptTopic == nil {
 		r.Notes = append(r.Notes, c.describeExpiry(ctx, s.Resource, changed)...)
 	}
 	return r

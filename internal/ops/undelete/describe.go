@@ -35,3 +35,19 @@ func (r Result) Shortfall() error {
 func PartitionList(indexes []int32) string {
 	return "partition" + phrase.If(len(indexes) > 1, "s") + " " + strings.ReplaceAll(strings.Trim(fmt.Sprint(indexes), "[]"), " ", ", ")
 }
+
+// Warnings say what an undelete of the topic would not bring back now.
+func (t Topic) Warnings() []string {
+	if len(t.Incomplete)+len(t.Unavailable) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the deleted topic %s is %s", phrase.Printable(t.Name), t.State())}
+}
+
+// Warnings name the transactions that the undelete has aborted.
+func (r Result) Warnings() []string {
+	if len(r.Aborted) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("aborted the transactions that were open in %s of %s; they may have committed elsewhere", PartitionList(r.Aborted), r.Name)}
+}

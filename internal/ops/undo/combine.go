@@ -18,6 +18,8 @@ type netChange struct {
 	keys     []string
 	// before has the values before the oldest entry, and after those after the newest.
 	before, after values
+	// now has the present values, once the change is being planned.
+	now values
 	// changedBetween marks the keys that something else has changed between two entries.
 	changedBetween map[string]bool
 }
@@ -28,12 +30,13 @@ func (p *planner) combine(entries []history.Entry) (all []*netChange) {
 	type identity struct {
 		name, topicID string
 		resource      reflect.Type
+		isKeeping     bool
 	}
 	byIdentity := map[identity]*netChange{}
-	for _, e := range slices.SortedFunc(slices.Values(entries), func(a, b history.Entry) int { return cmp.Compare(b.ID, a.ID) }) {
+	for _, e := range slices.SortedFunc(slices.Values(separateKeeping(entries)), func(a, b history.Entry) int { return cmp.Compare(b.ID, a.ID) }) {
 		c := &netChange{newest: &e, before: values{}, after: values{}, changedBetween: map[string]bool{}}
 		changes := p.interpret(c)
-		if id := (identity{c.name, topicID(&e), reflect.TypeOf(c.resource)}); byIdentity[id] != nil && c.resource != nil {
+		if id := (identity{c.name, topicID(&e), reflect.TypeOf(c.resource), slices.ContainsFunc(changes, isKeeping)}); byIdentity[id] != nil && c.resource != nil {
 			c = byIdentity[id]
 		} else {
 			byIdentity[id], all = c, append(all, c)
@@ -43,8 +46,16 @@ func (p *planner) combine(entries []history.Entry) (all []*netChange) {
 		}
 	}
 	all = slices.DeleteFunc(all, p.leaveDeleted)
-	slices.SortStableFunc(all, func(a, b *netChange) int { return registryOrder(a) - registryOrder(b) })
+	slices.SortStableFunc(all, func(a, b *netChange) int { return a.phase() - b.phase() })
 	return all
+}
+
+// phase is -1 for a change that is undone before the others, and 1 for one that is undone after them.
+func (c *netChange) phase() int {
+	if _, isOffsets := c.resource.(*offsets); isOffsets && c.newest.TopicState == history.TopicKept {
+		return 1 // The group may have been deleted after the topic.
+	}
+	return cmp.Or(keepingOrder(c), registryOrder(c))
 }
 
 // leaveDeleted gives a name only to the first topic that lost it. A repeated undo selects the deletion of the topic that it
@@ -80,6 +91,7 @@ func (p *planner) interpret(c *netChange) []history.Change {
 		return existenceChange(e.Action == history.TopicDeleted)
 	case history.ACLAdded, history.ACLRemoved:
 		c.resource, c.name = &binding{p, aclOf(e)}, c.name+", "+e.Details()[0]
+		p.firstOfACL[aclOf(e)] = e
 		return existenceChange(e.Action == history.ACLRemoved)
 	case history.SchemaRegistered, history.SchemaDeleted:
 		c.resource, c.name = &schemaVersion{p, e}, c.name+", "+e.Details()[0]
@@ -94,7 +106,7 @@ func (p *planner) interpret(c *netChange) []history.Change {
 	case history.PasswordSet, history.PasswordRemoved:
 		c.resource = &passwords{p.Admin, e.Name}
 	case history.PartitionsReassigned:
-		c.resource, c.name = &replicas{p.Admin, e.Name}, c.name+", replicas by partition"
+		c.resource, c.name = &replicas{p, c, e.Name}, c.name+", replicas by partition"
 	default:
 		c.resource = &offsets{p.Admin, e.Name, e.Topic, e.IsShareGroup}
 		c.name = fmt.Sprintf("%s%s, offsets in %s", phrase.If(e.IsShareGroup, "share "), c.name, phrase.Printable(e.Topic))

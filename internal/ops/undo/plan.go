@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/ops/undelete"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -33,6 +34,8 @@ type Plan struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Irreversible names the selected changes that stay.
 	Irreversible []string `json:"irreversible,omitempty"`
+	// Aborted names the transactions that [Plan.Apply] has aborted by undeleting their topics.
+	Aborted []string `json:"-"`
 }
 
 // Step restores one resource, in one request if the protocol has one.
@@ -71,13 +74,19 @@ type planner struct {
 	topicExists map[string]bool
 	// firstOfName has the oldest entry that creates or deletes a topic of each name.
 	firstOfName map[string]*history.Entry
-	acls        map[acl.Binding]bool // Nil until they are read.
-	kept        []undelete.Topic     // Nil until they are read.
+	// firstOfACL has the oldest entry of each ACL.
+	firstOfACL map[admin.ACL]*history.Entry
+	acls       map[acl.Binding]bool // Nil until they are read.
+	kept       []undelete.Topic     // Nil until they are read.
+	live       consequences.Cluster
 }
 
 // NewPlan plans the undo of entries. It changes nothing, and fails if a step would be rejected.
 func NewPlan(ctx context.Context, t Target, entries []history.Entry) (*Plan, error) {
-	p := &planner{Target: t, Plan: Plan{Steps: []*Step{}}, topicExists: map[string]bool{}, firstOfName: map[string]*history.Entry{}}
+	p := &planner{
+		Target: t, Plan: Plan{Steps: []*Step{}}, live: consequences.Cluster{Admin: t.Admin},
+		topicExists: map[string]bool{}, firstOfName: map[string]*history.Entry{}, firstOfACL: map[admin.ACL]*history.Entry{},
+	}
 	var errs []error
 	for _, c := range p.combine(entries) {
 		err := p.addStep(ctx, c)
@@ -87,6 +96,7 @@ func NewPlan(ctx context.Context, t Target, entries []history.Entry) (*Plan, err
 			errs = append(errs, fmt.Errorf("%s: %w", c.name, err))
 		}
 	}
+	p.assessACLs(ctx)
 	return &p.Plan, errors.Join(errs...)
 }
 
@@ -100,26 +110,31 @@ func (p *planner) addStep(ctx context.Context, c *netChange) error {
 			return irreversibleError(phrase.Printable(string(c.newest.Action)))
 		case state == history.TopicGone:
 			return irreversibleError("the topic no longer exists")
+		case state == history.TopicKept && !isSelected && c.newest.Action == history.GroupDeleted: // Its other offsets need not wait.
+			return irreversibleError("the topic is deleted: undo that first")
 		case state == history.TopicKept && !isSelected:
 			return errors.New("the topic is deleted: undo that first")
 		case state == history.TopicKept: // It cannot be asked before it is back.
-			return p.addChanges(c, c.after, func(values) error { return nil })
+			return p.addChanges(ctx, c, c.after)
 		}
 	}
 	now, err := c.resource.read(ctx)
 	if err != nil {
 		return err
 	}
-	return p.addChanges(c, now, func(to values) error { return c.resource.write(ctx, to, true) })
+	return p.addChanges(ctx, c, now)
 }
 
 // addChanges adds a step for the keys that do not have their old values.
-func (p *planner) addChanges(c *netChange, now values, check func(values) error) error {
+func (p *planner) addChanges(ctx context.Context, c *netChange, now values) error {
+	c.now = now
 	step, changedSince := &Step{Resource: c.name, resource: c.resource}, []string{}
 	for _, key := range c.keys {
 		switch old := c.before[key]; {
 		case equal(old, new(history.Hidden)):
 			p.Irreversible = append(p.Irreversible, fmt.Sprintf("%s: the history does not hold the old %s", c.name, phrase.Printable(key)))
+		case key == tieredKey && c.mustStayTiered():
+			p.Irreversible = append(p.Irreversible, c.name+": it stays tiered, because turning that off deletes its records in remote storage")
 		case !equal(now[key], old):
 			step.Changes = append(step.Changes, history.Change{Key: key, Before: now[key], After: old})
 			if !equal(now[key], c.after[key]) || c.changedBetween[key] {
@@ -133,7 +148,7 @@ func (p *planner) addChanges(c *netChange, now values, check func(values) error)
 	if c.newest.IsUndoDenied {
 		return errors.New("you lack a permission that this needs")
 	}
-	if err := check(step.values()); err != nil {
+	if err := c.resource.write(ctx, step.values(), true); err != nil {
 		return err
 	}
 	if p.Steps = append(p.Steps, step); len(changedSince) > 0 {
@@ -144,6 +159,11 @@ func (p *planner) addChanges(c *netChange, now values, check func(values) error)
 
 func (p *planner) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
+}
+
+// assess adds the warnings that the change's own command would give.
+func (p *planner) assess(ctx context.Context, change consequences.Change) {
+	p.Warnings = append(p.Warnings, p.live.Assess(ctx, change).All()...)
 }
 
 func (s *Step) values() values {

@@ -1,6 +1,7 @@
 package undo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,14 +57,14 @@ func (v *schemaVersion) read(ctx context.Context) (values, error) {
 func (v *schemaVersion) write(ctx context.Context, to values, isDryRun bool) error {
 	switch {
 	case to.exists() && isDryRun:
-		if isStored, err := v.find(ctx, "?deleted=true"); isStored || err != nil {
-			return err
+		if isStored, err := v.find(ctx, "?deleted=true"); !isStored {
+			return cmp.Or[error](err, irreversibleError("it was permanently deleted"))
 		}
-		return irreversibleError("it was permanently deleted")
+		return v.checkWritable(ctx, v.entry.Name)
 	case to.exists():
 		return v.send(ctx, http.MethodPost, v.path()+"/restore", struct{}{})
 	case isDryRun:
-		return v.checkUnreferenced(ctx)
+		return cmp.Or(v.checkWritable(ctx, v.entry.Name), v.checkUnreferenced(ctx))
 	}
 	return v.delete(ctx)
 }
@@ -99,16 +100,16 @@ const modeKey = "mode"
 
 // schemaSettings are the configuration or the mode of a subject, a context or the whole registry.
 type schemaSettings struct {
-	Target
+	*planner
 	change *netChange
 	route  string
 }
 
 func newSchemaSettings(p *planner, c *netChange) *schemaSettings {
 	if slices.ContainsFunc(c.newest.Changes, func(x history.Change) bool { return x.Key == modeKey }) {
-		return &schemaSettings{p.Target, c, modeKey}
+		return &schemaSettings{p, c, modeKey}
 	}
-	return &schemaSettings{p.Target, c, "config"}
+	return &schemaSettings{p, c, "config"}
 }
 
 // registryOrder makes the registry writable before the other steps, and read-only after them.
@@ -122,10 +123,28 @@ func registryOrder(c *netChange) int {
 	return -1
 }
 
-func (s *schemaSettings) path() string {
-	scope := s.change.newest.Name
-	return s.route + phrase.If(scope != "", "/"+url.PathEscape(scope))
+// checkWritable rejects a change in a read-only scope, unless an earlier step changes a mode that may apply to it.
+func (p *planner) checkWritable(ctx context.Context, scope string) error {
+	if p.hasStep(func(r resource) bool {
+		s, ok := r.(*schemaSettings)
+		return ok && s.route == modeKey && (s.scope() == scope || s.scope() == "" || strings.HasSuffix(s.scope(), ":"))
+	}) {
+		return nil
+	}
+	var found struct{ Mode string }
+	if _, err := p.get(ctx, scopePath(modeKey, scope)+"?defaultToGlobal=true", &found); !strings.HasPrefix(found.Mode, "READONLY") {
+		return err
+	}
+	return fmt.Errorf("it is in %s mode", phrase.Printable(found.Mode))
 }
+
+func scopePath(route, scope string) string {
+	return route + phrase.If(scope != "", "/"+url.PathEscape(scope))
+}
+
+func (s *schemaSettings) scope() string { return s.change.newest.Name }
+
+func (s *schemaSettings) path() string { return scopePath(s.route, s.scope()) }
 
 // readOwn leaves out the defaults that the whole registry shows for what is not set, unless the entries name that value.
 func (s *schemaSettings) readOwn(ctx context.Context) (map[string]any, error) {
@@ -133,7 +152,7 @@ func (s *schemaSettings) readOwn(ctx context.Context) (map[string]any, error) {
 	_, err := s.get(ctx, s.path(), &own)
 	maps.DeleteFunc(own, func(key string, value any) bool {
 		isNamed := equal(s.change.before[key], history.Value(value)) || equal(s.change.after[key], history.Value(value))
-		return s.change.newest.Name == "" && (value == "BACKWARD" || value == "READWRITE") && !isNamed
+		return s.scope() == "" && (value == "BACKWARD" || value == "READWRITE") && !isNamed
 	})
 	return own, err
 }
@@ -149,6 +168,9 @@ func (s *schemaSettings) read(ctx context.Context) (values, error) {
 
 // write sends all of the scope's settings, because the registry can only remove them together.
 func (s *schemaSettings) write(ctx context.Context, to values, isDryRun bool) error {
+	if isDryRun && s.route != modeKey {
+		return s.checkWritable(ctx, s.scope())
+	}
 	own, err := s.readOwn(ctx)
 	if err != nil || isDryRun {
 		return err

@@ -3,9 +3,14 @@ package undo
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/ops/consequences"
@@ -45,6 +50,9 @@ func (s *settings) asInHistory(name, value string) *string {
 
 func (s *settings) read(ctx context.Context) (values, error) {
 	all, err := dynconfig.Describe(ctx, s.Admin, s.of, dynconfig.DescribeOptions{})
+	if isOfNode := s.change.newest.Type == history.TypeBroker || s.change.newest.Type == history.TypeBrokerLogger; isOfNode && s.of.Name != "" && errors.Is(err, cluster.ErrNoBroker) {
+		return nil, cmp.Or(s.checkNode(ctx), err)
+	}
 	now := values{}
 	for _, x := range all {
 		if s.of.Overrides(x) {
@@ -63,11 +71,70 @@ func (s *settings) write(ctx context.Context, to values, isDryRun bool) error {
 			a.Set = append(a.Set, dynconfig.Pair{Key: key, Value: *value})
 		}
 	}
-	if isDryRun { // The old value can be the dangerous one, such as a shorter retention.
-		live := consequences.Cluster{Admin: s.Admin}
-		s.Warnings = append(s.Warnings, live.Assess(ctx, consequences.Settings{Resource: s.of, Alteration: a}).All()...)
+	switch change := (consequences.Settings{Resource: s.of, Alteration: a}); {
+	case isDryRun && s.change.newest.TopicState == history.TopicKept:
+		change.OfKeptTopic = s.change.now
+		s.assess(ctx, change)
+		return nil
+	case isDryRun: // The old value can be the dangerous one, such as a shorter retention.
+		s.assess(ctx, change)
 	}
 	return dynconfig.Alter(ctx, s.Admin, s.of, a)
+}
+
+// checkNode says why the node whose settings these are cannot be asked.
+func (s *settings) checkNode(ctx context.Context) error {
+	isOwner := func(n cluster.Node) bool { return fmt.Sprint(n.ID) == s.of.Name }
+	switch overview, err := s.Admin.Overview(ctx); {
+	case err != nil || slices.ContainsFunc(overview.Nodes, isOwner):
+		return err
+	case slices.ContainsFunc(overview.Fenced, isOwner):
+		return errors.New("the node is down: start it first")
+	}
+	return irreversibleError("the cluster has no such broker")
+}
+
+const (
+	tieredKey  = "remote.storage.enable"
+	keepingKey = "deleted.topic.retention.ms"
+)
+
+func isTrue(value *string) bool {
+	return value != nil && strings.EqualFold(strings.TrimSpace(*value), "true")
+}
+
+// mustStayTiered reports whether the old settings would end a topic's tiering without the consent that the cluster requires.
+func (c *netChange) mustStayTiered() bool {
+	const consentKey = "remote.log.delete.on.disable"
+	consent, isRestored := c.before[consentKey]
+	if !isRestored {
+		consent = c.now[consentKey]
+	}
+	return isTrue(c.now[tieredKey]) && !isTrue(c.before[tieredKey]) && !isTrue(consent)
+}
+
+func isKeeping(c history.Change) bool { return c.Key == keepingKey }
+
+// separateKeeping gives each change of keepingKey an entry of its own, so that keepingOrder moves no other setting.
+func separateKeeping(entries []history.Entry) (all []history.Entry) {
+	for _, e := range entries {
+		if i := slices.IndexFunc(e.Changes, isKeeping); i >= 0 && len(e.Changes) > 1 {
+			others := e
+			others.Changes, e.Changes = slices.Concat(e.Changes[:i], e.Changes[i+1:]), e.Changes[i:i+1]
+			all = append(all, others)
+		}
+		all = append(all, e)
+	}
+	return all
+}
+
+// keepingOrder lets the longer of the two times apply to the topics that the undo deletes. The plan has promised the present one.
+func keepingOrder(c *netChange) int {
+	millis := func(v values) int64 {
+		ms, _ := strconv.ParseInt(strings.TrimSpace(*cmp.Or(v[keepingKey], new("0"))), 10, 64) // The controller has validated it.
+		return ms
+	}
+	return cmp.Compare(millis(c.after), millis(c.before))
 }
 
 // quota is the limits of one entity.

@@ -10,9 +10,13 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/history"
+	placement "github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/consequences"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 	"github.com/barnabas-log/barnabas/internal/ops/undelete"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -73,8 +77,11 @@ func (t *topic) checkDelete(ctx context.Context) error {
 	if slices.ContainsFunc(described[r], func(s admin.Setting) bool { return equal(s.Value, new("true")) }) {
 		return fmt.Errorf("it has %s=true", protectionKey)
 	}
-	live := consequences.Cluster{Admin: t.Admin}
-	t.Warnings = append(t.Warnings, live.Assess(ctx, consequences.DeleteTopics{t.entry.Name}).All()...)
+	const enableKey = "delete.topic.enable"
+	if nodes, _ := t.Admin.Cluster().Nodes(ctx); len(nodes) > 0 && dynconfig.BrokerValues(ctx, t.Admin.Once(), nodes[0].ID, enableKey)[enableKey] == "false" {
+		return fmt.Errorf("the cluster has %s=false", enableKey)
+	}
+	t.assess(ctx, consequences.DeleteTopics{t.entry.Name})
 	return nil
 }
 
@@ -99,19 +106,26 @@ func (t *topic) checkUndelete(ctx context.Context) error {
 		return err
 	}
 	_, err = t.Admin.Once().Topics(ctx, t.entry.Name)
+	var options []undelete.Option
+	pending := t.Steps
 	switch isFreed := t.hasStep(func(r resource) bool { o, ok := r.(*topic); return ok && o.entry.Name == t.entry.Name }); {
-	case isFreed || errors.Is(err, wire.UnknownTopicOrPartition):
-	case err != nil:
+	case errors.Is(err, wire.UnknownTopicOrPartition):
+		t.Warnings = append(t.Warnings, k.Warnings()...)
+	case err != nil && !isFreed:
 		return err
 	case len(k.Incomplete) > 0:
 		return irreversibleError("it lacks records, and another topic has its name")
-	default: // No rejection may wait for earlier steps, because the ACLs that they restore would apply to the other topic.
+	case len(k.Unavailable) > 0:
+		return errors.New("it would replace another topic, but its records are on nodes that are down: start them first")
+	case !isFreed: // No rejection may wait for earlier steps, because the ACLs that they restore would apply to the other topic.
 		t.warn("another topic %s has been created since; it will be deleted, and can be undeleted", t.entry.Name)
-		return undelete.Check(ctx, t.Admin.Cluster(), k, t.entry.Name, undelete.Replace)
+		options, pending = append(options, undelete.Replace), nil
 	}
-	err = undelete.Check(ctx, t.Admin.Cluster(), k, t.entry.Name)
-	changesACLs := t.hasStep(func(r resource) bool { _, ok := r.(*binding); return ok })
-	if errors.Is(err, wire.TopicAlreadyExists) || errors.Is(err, wire.PolicyViolation) && changesACLs { // Earlier steps may remove the obstacle.
+	err = undelete.Check(ctx, t.Admin.Cluster(), k, t.entry.Name, options...)
+	if errors.Is(err, wire.PolicyViolation) && t.readersAfter(ctx, pending) != otherReaders {
+		err = undelete.Check(ctx, t.Admin.Cluster(), k, t.entry.Name, append(options, undelete.AllowNewReaders)...)
+	}
+	if errors.Is(err, wire.TopicAlreadyExists) { // An earlier step deletes that topic.
 		return nil
 	}
 	return err
@@ -127,21 +141,28 @@ func (t *topic) undelete(ctx context.Context) error {
 		return err
 	}
 	r, err := undelete.Restore(ctx, t.Admin.Cluster(), k, t.entry.Name)
-	if errors.Is(err, wire.TopicAlreadyExists) { // A client can create it at any moment.
-		r, err = undelete.Restore(ctx, t.Admin.Cluster(), k, t.entry.Name, undelete.Replace)
+	var options []undelete.Option
+	if errors.Is(err, wire.PolicyViolation) && t.readersAfter(ctx, nil) == earlierReaders { // The ACLs may have changed since the plan.
+		options = append(options, undelete.AllowNewReaders)
+		r, err = undelete.Restore(ctx, t.Admin.Cluster(), k, t.entry.Name, options...)
 	}
+	if errors.Is(err, wire.TopicAlreadyExists) { // A client can create it at any moment.
+		r, err = undelete.Restore(ctx, t.Admin.Cluster(), k, t.entry.Name, append(options, undelete.Replace)...)
+	}
+	t.Aborted = append(t.Aborted, r.Warnings()...)
 	return errors.Join(err, r.Shortfall())
 }
 
 // replicas are the nodes that a topic's partitions are on, or are moving to.
 type replicas struct {
-	admin *admin.Client
-	topic string
+	*planner
+	change *netChange
+	topic  string
 }
 
 func (r *replicas) read(ctx context.Context) (values, error) {
-	moving, movingErr := r.admin.Reassignments(ctx)
-	topics, err := r.admin.Topics(ctx, r.topic)
+	moving, movingErr := r.Admin.Reassignments(ctx)
+	topics, err := r.Admin.Topics(ctx, r.topic)
 	now := values{}
 	for _, t := range topics {
 		for _, p := range t.Partitions {
@@ -158,7 +179,7 @@ func (r *replicas) read(ctx context.Context) (values, error) {
 }
 
 func (r *replicas) write(ctx context.Context, to values, isDryRun bool) error {
-	overview, err := r.admin.Overview(ctx)
+	overview, err := r.Admin.Overview(ctx)
 	if err != nil {
 		return err
 	}
@@ -181,9 +202,25 @@ func (r *replicas) write(ctx context.Context, to values, isDryRun bool) error {
 		}
 	}
 	if isDryRun {
+		r.assessMoves(targets, overview.Fenced)
 		return nil
 	}
-	return r.admin.Reassign(ctx, targets)
+	return r.Admin.Reassign(ctx, targets)
+}
+
+func (r *replicas) assessMoves(targets map[model.Partition][]model.NodeID, down []cluster.Node) {
+	var moves []placement.Move
+	for p, to := range targets {
+		factor := strings.Count(*cmp.Or(r.change.now[fmt.Sprint(p.Index)], new("")), ",") + 1
+		moves = append(moves, placement.Move{Partition: p, From: make([]model.NodeID, factor), Replicas: to}) // Only the number of sources matters.
+	}
+	slices.SortFunc(moves, func(a, b placement.Move) int { return cmp.Compare(a.Index, b.Index) })
+	r.Warnings = append(r.Warnings, reassign.ReplicationEffects(moves)...)
+	for _, n := range down {
+		if slices.ContainsFunc(moves, func(m placement.Move) bool { return slices.Contains(m.Replicas, n.ID) }) {
+			r.warn("this puts replicas of topic %s on node %d, which is down", r.topic, n.ID)
+		}
+	}
 }
 
 func partitionOf(topic, key string) (model.Partition, error) {

@@ -184,11 +184,13 @@ func (a *auditedGroups) byTopic(action history.Action, offsets []group.OffsetCha
 	var list changeList
 	for _, o := range offsets {
 		x := newChange(action, history.TypeGroup, o.Group)
-		x.Topic, x.IsNew = o.Topic, o.IsNewTopic
+		if x.Topic, x.IsNew = o.Topic, o.IsNewTopic; !o.KeptID.IsZero() {
+			x.TopicID = o.KeptID.String()
+		}
 		list.of(x).value(fmt.Sprint(o.Partition), shown(o.Before), shown(o.After))
 	}
 	for i, x := range list.all {
-		if t := a.auditor.image().Topic(x.Topic); t != nil {
+		if t := a.auditor.image().Topic(x.Topic); t != nil && x.TopicID == "" {
 			x.TopicID = t.ID.String()
 		}
 		if i == 0 {

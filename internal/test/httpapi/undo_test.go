@@ -19,11 +19,16 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func (c *testCluster) undo(entries ...history.Entry) *undo.Plan {
+func (c *testCluster) planUndo(entries []history.Entry) (*undo.Plan, error) {
 	c.t.Helper()
 	transport, err := tunnel.Open(c.t.Context(), c.kafka.Cluster())
 	must(c.t, err)
-	plan, err := undo.NewPlan(c.t.Context(), undo.Target{Admin: c.kafka.Admin(), Registry: serde.NewWithClient(&http.Client{Transport: transport})}, entries)
+	return undo.NewPlan(c.t.Context(), undo.Target{Admin: c.kafka.Admin(), Registry: serde.NewWithClient(&http.Client{Transport: transport})}, entries)
+}
+
+func (c *testCluster) undo(entries ...history.Entry) *undo.Plan {
+	c.t.Helper()
+	plan, err := c.planUndo(entries)
 	must(c.t, err)
 	must(c.t, plan.Apply(c.t.Context(), time.Minute))
 	return plan
@@ -96,4 +101,25 @@ func TestConsoleUndeletesAndUndoesWithTheUsersRights(t *testing.T) {
 	n.page("admin", "/deleted-topics").expect(t, 200, "No deleted topic is kept")
 	submit("/cluster/history/undo", "/cluster/history?q=undeleted")
 	n.page("olga", "/deleted-topics").expect(t, 200, ">letters<")
+}
+
+func TestUndoForeseesWhatTheClusterForbids(t *testing.T) {
+	t.Parallel()
+	c, ctx := startCluster(t, 1, "delete.topic.enable=false", "remote.storage.url=file://"+t.TempDir()), t.Context()
+	c.createConsoleTopic("letters", 1, 1)
+	c.nodes[0].do("", "POST /subjects/seal/versions", `{"schema":"\"int\""}`).expect(t, 200, "")
+	c.nodes[0].do("", "PUT /config/seal", `{"compatibility":"FULL"}`).expect(t, 200, "")
+	entries := c.awaitHistory(history.Query{})
+	c.nodes[0].do("", "PUT /mode", `{"mode":"READONLY"}`).expect(t, 200, "")
+	if _, err := c.planUndo(entries); err == nil || strings.Count(err.Error(), "READONLY") != 2 || !strings.Contains(err.Error(), "delete.topic.enable") {
+		t.Errorf("the plan should reject all three steps: %v", err)
+	}
+	c.undo(c.awaitHistory(history.Query{Type: history.TypeSubject})...)
+
+	must(t, c.kafka.Admin().ChangeSettings(ctx, map[admin.Resource][]admin.Change{{Kind: admin.TopicResource, Name: "letters"}: {
+		{Name: "remote.storage.enable", Value: "true"}, {Name: "local.retention.ms", Value: "1000"},
+	}}))
+	if plan := c.undo(c.awaitHistory(history.Query{Search: "remote.storage.enable"})...); len(plan.Steps) != 1 || len(plan.Irreversible) != 1 {
+		t.Errorf("only the tiering should stay: %+v", plan)
+	}
 }

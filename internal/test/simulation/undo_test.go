@@ -63,7 +63,7 @@ func changeAtRandom(ctx context.Context, a *admin.Client, r *rand.Rand, topics .
 	case 9:
 		return a.Reassign(ctx, map[model.Partition][]model.NodeID{partition: [][]model.NodeID{{1, 2, 3}, {3, 1, 2}}[r.IntN(2)]})
 	case 10:
-		if len(kept) > 0 { // A group takes its offsets in kept topics with it.
+		if len(kept) > 0 { // No undo restores offsets in a topic that stays deleted.
 			return a.DeleteOffsets(ctx, group, partition)
 		}
 		return a.DeleteGroups(ctx, group)
@@ -170,5 +170,56 @@ func TestUndoSparesATopicThatWasCreatedAgain(t *testing.T) {
 
 		o.set(dynconfig.BrokerDefaults(), "deleted.topic.retention.ms", "0")
 		f(history.Query{Since: recreate("erased")}, "0 steps [] [topic erased: it stays")
+	})
+}
+
+func TestUndoBesideANodeThatIsDown(t *testing.T) {
+	withNodes(t, keepDeleted(), func(c *Cluster, _ *writer) {
+		ctx, o := context.Background(), &operator{Cluster: c, t: t}
+		h, disconnect := newHistoryClient(t, c, c.nodes[:2]...)
+		defer disconnect()
+		down := c.nodes[2].current.broker.NodeID()
+		move := func(topic string, to ...model.NodeID) {
+			must(t, h.Reassign(ctx, map[model.Partition][]model.NodeID{{Topic: topic}: to}))
+			time.Sleep(5 * time.Second)
+		}
+		for _, name := range []string{"grown", "deleted", "replaced"} {
+			must(t, h.CreateTopics(ctx, admin.NewTopic{Name: name, Partitions: 1}))
+			move(name, down)
+		}
+		since := time.Now()
+		move("grown", 1, 2, 3)
+		o.set(dynconfig.OfBroker(down), "log.cleaner.threads", "2")
+		must(t, h.DeleteTopics(ctx, "deleted", "replaced"), h.CreateTopics(ctx, admin.NewTopic{Name: "replaced", Partitions: 1}), c.nodes[2].stop())
+		time.Sleep(15 * time.Second)
+		f := func(name, want string) {
+			t.Helper()
+			page, err := history.Fetch(ctx, h.Cluster(), history.Query{Since: since, Name: name}, nil)
+			must(t, err)
+			plan, err := undo.NewPlan(ctx, undo.Target{Admin: h.Client}, page.Entries)
+			if got := fmt.Sprint(plan.Warnings, err); !strings.Contains(got, want) {
+				t.Errorf("got %s, want %q", got, want)
+			}
+		}
+		f("grown", "lowers the replication factor from 3 to 1")
+		f("grown", "which is down")
+		f("deleted", "on nodes that are down: partition 0] <nil>")
+		f("replaced", "start them first")
+		f(fmt.Sprint(down), "start it first")
+	})
+}
+
+func TestUndoNamesTheTransactionsThatItAborts(t *testing.T) {
+	withNodes(t, keepDeleted(), func(c *Cluster, w *writer) {
+		ctx, x := context.Background(), &transactor{writer: w}
+		h, disconnect := newHistoryClient(t, c, c.nodes...)
+		defer disconnect()
+		must(t, x.begin(), x.write(1, "open"), w.deleteTopic(w.topic))
+		time.Sleep(time.Second)
+		plan, err := undo.NewPlan(ctx, undo.Target{Admin: h.Client}, h.read("").Entries[:1])
+		must(t, err, plan.Apply(ctx, time.Minute))
+		if len(plan.Aborted) != 1 || !strings.Contains(plan.Aborted[0], "open in partition 1") {
+			t.Errorf("got %q", plan.Aborted)
+		}
 	})
 }

@@ -57,6 +57,9 @@ func (r *request) undoChange() error {
 		if err := plan.Apply(r.ctx, undoStepTimeout); err != nil {
 			return err
 		}
+		if len(plan.Aborted) > 0 {
+			return r.done("/console/cluster/history", "undeleted-aborted")
+		}
 		return r.done("/console/cluster/history", "undone")
 	})
 }

@@ -38,6 +38,9 @@ func (r *request) undeleteTopic() error {
 		Title: "Undelete topic " + t.Name + "?", Button: "Undelete topic",
 		Effects: []string{"It returns with its records, its settings and its groups' offsets."},
 	}
+	if warnings := t.Warnings(); warnings != nil {
+		c.Effects = warnings
+	}
 	var options []undelete.Option
 	if err := undelete.Check(r.ctx, r.caller.Cluster(), t, t.Name); errors.Is(err, wire.TopicAlreadyExists) {
 		c.Effects, c.Phrase = append(c.Effects, "The topic that now has this name is deleted, and can be undeleted in turn."), t.Name
@@ -52,6 +55,9 @@ func (r *request) undeleteTopic() error {
 		}
 		if err := result.Shortfall(); err != nil {
 			return badInput("the topic is back, but %v", err)
+		}
+		if len(result.Aborted) > 0 {
+			return r.done("/console/topics", "undeleted-aborted")
 		}
 		return r.done("/console/topics", "undeleted")
 	})

@@ -166,6 +166,7 @@ var doneMessages = map[string]string{
 	"undeleted": "Undeleted.", "purged": "Erased.", "undone": "Undone.",
 	"created": "Created.", "deleted": "Deleted.", "saved": "Saved.", "sent": "The record was sent.", "reset": "The offsets were reset.",
 	"aborted": "The transaction was aborted.", "started": "Started.", "canceled": "The reassignments were canceled.",
+	"undeleted-aborted": "Undeleted. The transactions that were open at the deletion were aborted; they may have committed elsewhere.",
 }
 
 // confirmation is the question before a destructive action.
