@@ -45,6 +45,9 @@ func edits() []edit {
 		after("runtime/proc.go", "func retake(now int64) uint32 {", " if seeded.on { return 0 }"),
 		after("runtime/sema.go", "func internal_sync_nanotime() int64 {", " if seeded.on { return 1 }"),
 
+		// Without garbage collection every allocation touches new memory, so small pages would cost many page faults.
+		after("runtime/mheap.go", `nBase-v, &gcController.heapReleased, "heap")`, "; if seeded.on { sysHugePage(unsafe.Pointer(v), nBase-v) }"),
+
 		// Addresses differ between runs. A select starts its timers in the order of their channels' addresses.
 		after("runtime/chan.go", "\tlock mutex", "; serial uintptr"),
 		after("runtime/chan.go", "c.dataqsiz = uint(size)", "; c.serial = nextSerial()"),
