@@ -269,7 +269,7 @@ func decompressZstdAtOnce(buf *Buffer, src []byte, space int) bool {
 	}
 	out, err := z.DecodeAll(src, buf.b[:0:space])
 	if err == nil {
-		buf.b = out
+		buf.b = append(buf.b[:0], out...) // This moves nothing, but keeps the capacity for a larger batch.
 	}
 	return err == nil
 }
