@@ -101,7 +101,7 @@ TEST_SKIP = $(call marked,slow)
 test: $(REPORT) bin/go.work
 	@{ $(TEST) -p 4 -skip '$(TEST_SKIP)' $(TEST_PKG) $(FAILED); \
 	$(SHARED) $(TEST) $(OBSERVERS:%=./%/...) $(FAILED); \
-	(cd tools && $(TEST) ./...) $(FAILED); \
+	(cd tools && $(TEST) -skip '$(TEST_SKIP)' ./...) $(FAILED); \
 	(export BARNABAS_TEST_BINARY="$(CURDIR)/$(TESTED)"; $(BLACK_BOX) ./smoke) $(FAILED); } 2>&1 | $(REPORT)
 
 test-all:

@@ -32,7 +32,7 @@ const module = "github.com/barnabas-log/barnabas"
 // the module. The root package is "barnabas".
 func exported(t *testing.T) map[string]*types.Package {
 	c := &packages.Config{Dir: "../..", Mode: packages.NeedName | packages.NeedTypes | packages.NeedExportFile}
-	c.BuildFlags = []string{"-tags=ranked"} // The tag changes no public package, and the other tests have compiled with it.
+	c.BuildFlags = []string{"-tags=ranked"} // The tag changes no public package, and CI has compiled the other tests with it.
 	all, err := packages.Load(c, "./...")
 	if err != nil {
 		t.Fatal(err)
@@ -51,6 +51,7 @@ func exported(t *testing.T) map[string]*types.Package {
 }
 
 func TestExportedNames(t *testing.T) {
+	//test:slow
 	packages := exported(t)
 	if *write != "" {
 		for name, p := range packages {

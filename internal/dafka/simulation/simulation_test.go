@@ -25,8 +25,6 @@ const (
 // Nodes with different clocks come and go, stall and lose messages. Their disks lose power, fill up, are damaged and are
 // restored from backups. An acknowledged record must have been stored itself. Once the faults stop, each record with an
 // intact copy reaches every store and every consumer that had subscribed, once and in order.
-//
-//test:slow
 func TestMeshLosesNoRecord(t *testing.T) {
 	const full = 340
 	events := map[string]int{}
