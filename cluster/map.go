@@ -266,7 +266,9 @@ func (m *Map) broker(id model.NodeID) (Broker, error) {
 // unknownNodeError is an ErrNoBroker for an id that a reachable cluster does not list.
 type unknownNodeError struct{ id model.NodeID }
 
-func (e *unknownNodeError) Error() string        { return fmt.Sprintf("the cluster has no live broker %d", e.id) }
+func (e *unknownNodeError) Error() string {
+	return fmt.Sprintf("the cluster has no live broker %d", e.id)
+}
 func (e *unknownNodeError) Is(target error) bool { return target == ErrNoBroker }
 
 // Leader returns the partition's leader, from the cache if possible.

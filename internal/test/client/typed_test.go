@@ -150,15 +150,21 @@ func TestAvroRejectsOnlyValuesThatTheReaderLacks(t *testing.T) {
 		"array":    {`{"type":"array","items":["string","int"]}`, `{"type":"array","items":"int"}`, []any{1, 2}, []any{1, "K."}, "[1 2]"},
 		"ignored": {
 			record("shop.R", enum(`"X","A"`), `"E"`), record("shop.R", enum(`"A"`)),
-			object{"a": "A", "b": "X"}, object{"a": "X", "b": "A"}, "map[a:A]",
+			object{"a": "A", "b": "X"},
+			object{"a": "X", "b": "A"},
+			"map[a:A]",
 		},
 		"recursive": {
 			record("R", `["int","R","null"]`), record("R", `["null","R"]`),
-			object{"a": object{"a": nil}}, object{"a": object{"a": 1}}, "map[a:map[a:<nil>]]",
+			object{"a": object{"a": nil}},
+			object{"a": object{"a": 1}},
+			"map[a:map[a:<nil>]]",
 		},
 		"incompatible": {
 			`[` + record("R", record("S", `["R","null"]`), `"string"`) + `,"S"]`, `[` + record("R", record("S", `["R","null"]`), `"int"`) + `,"S"]`,
-			object{"a": nil}, object{"a": object{"a": nil}, "b": "K."}, "map[a:<nil>]",
+			object{"a": nil},
+			object{"a": object{"a": nil}, "b": "K."},
+			"map[a:<nil>]",
 		},
 	} {
 		writer, err := avro.New[any](t.Context(), o, c.writer)
