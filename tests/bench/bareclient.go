@@ -73,10 +73,10 @@ func sendInPlace(c *conn.Conn, q *wire.ProduceRequest) error {
 // bareReader checks and decompresses all batches of a topic, but parses no record.
 func bareReader(addr, topic string, _ int) error {
 	c, t, err := dialBare(addr, topic)
-	defer c.Close()
 	if err != nil {
 		return err
 	}
+	defer c.Close()
 	q := wire.NewFetchRequest()
 	data := wire.Extend(&q.Topics)
 	p := wire.Extend(&data.Partitions)
