@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/admin"
 )
 
 // A record that the loop has not finished is redelivered to the same group.
@@ -20,6 +21,7 @@ func consumeLoop(t *testing.T, s *testCluster) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
+	s.create(t, admin.NewTopic{Name: "letters", Partitions: 1})
 	for i := range 10 {
 		if err := cl.Produce(ctx, barnabas.Record{Topic: "letters", Value: fmt.Append(nil, i)}); err != nil {
 			t.Fatal(err)
