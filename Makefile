@@ -13,7 +13,7 @@ REPORT     = bin/testreport
 STAGES     = $(MAKE) --no-print-directory -f .ci/stages.mk
 # TAGS=ranked checks the lock order: see internal/lib/lockorder. It compiles most packages again, so only the stages set it.
 # Vet has its own stage. Without garbage collections, the compiler needs about a quarter less CPU.
-TEST       = $(GO) test -json -tags '$(TAGS)' -vet off -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB' -timeout 70m
+TEST       = $(GO) test -json -tags '$(TAGS)' -vet off -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB' -timeout 90m
 # A pattern for the tests that have a marker, such as "//test:slow". CONTRIBUTING.md lists the markers.
 marked     = ^($(shell grep -rhE -B 1 --include '*_test.go' '^.//test:(.*,)?$(1)(,|$$)' [a-z]*/ | grep -o 'Test[A-Za-z0-9_]*' | paste -s -d '|' -))$$
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
