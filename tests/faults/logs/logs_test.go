@@ -148,6 +148,12 @@ func TestLostSegmentOfALogWithBillionsOfOffsetsIsRepaired(t *testing.T) {
 	if got := awaitOutput(t, c.CLI, "consume keys --from-beginning", "9000000000\n"); !strings.Contains(got, all) {
 		t.Errorf("a consumer gets %q", got)
 	}
+	// The first node may still have led, and the next step must not delete the only copy.
+	await(t, "the repair", func() bool {
+		_, _ = c.Try("consume keys --from-beginning") // A read finds the damage sooner than the scrub.
+		_, err := os.Stat(segmentPath(added, 6e9, ".log"))
+		return err == nil
+	})
 
 	// The first node has its segments from elsewhere, as after Kafka, and its cleaner has not seen them.
 	first := c.Node(1)
