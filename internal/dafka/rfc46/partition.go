@@ -191,7 +191,7 @@ func (f *fetcher) proceed(now time.Time, c *cursor) {
 	}
 }
 
-// moveTo advances c, unless it is further already, and fetches anew from there.
+// moveTo advances c, unless it is further already, and fetches again from there.
 func (f *fetcher) moveTo(now time.Time, c *cursor, to uint64) {
 	f.stopFetch(c)
 	c.next, c.end = max(c.next, to), max(c.end, to)

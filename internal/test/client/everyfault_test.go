@@ -109,7 +109,7 @@ func withFaultCluster(t *testing.T, nodes int, f func(*testing.T, *faultcluster.
 		must(t, err)
 		t.Cleanup(func() {
 			c.Close()
-			time.Sleep(time.Minute) // Time stands still once the test has ended, so crashed brokers must end first.
+			time.Sleep(time.Minute) // Virtual time stops once the test has ended, so crashed brokers must end first.
 		})
 		f(t, c)
 	})
