@@ -63,7 +63,7 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 	if cfg.Dafka {
 		return Appended{}, ErrWrongProducerType
 	}
-	info, err := record.Check(b, p.checkOptions(cfg, now))
+	info, err := record.Check(b, p.checkOptions(b, cfg, now))
 	if err != nil {
 		return Appended{}, err
 	}
@@ -94,8 +94,10 @@ func (p *Partition) append(b record.Batch, t appendConditions, now time.Time) (A
 	if int64(len(b)) > cfg.SegmentBytes {
 		return Appended{}, fmt.Errorf("%w: %d bytes", ErrTooLargeForSegment, len(b))
 	}
-	if err := p.prepareAborts(b); err != nil {
-		return Appended{}, err
+	if b.IsControl() {
+		if err := p.prepareAborts(b); err != nil {
+			return Appended{}, err
+		}
 	}
 	disk := p.Disk()
 	disk.BeginAppend(cfg, len(b), true)
@@ -131,19 +133,33 @@ func (p *Partition) unlockAfterAppend(grew bool, w *wakeList) {
 }
 
 // checkOptions returns the topic's validation settings for a client's batch.
-func (p *Partition) checkOptions(cfg *config.Topic, now time.Time) record.CheckOptions {
-	t := p.clock.Or(now)
+func (p *Partition) checkOptions(b record.Batch, cfg *config.Topic, now time.Time) record.CheckOptions {
+	before, after := cfg.TimestampBefore, cfg.TimestampAfter
+	if dependsOnClusterTime(b, cfg, now) {
+		t := p.clock.Or(now)
+		before = widen(before, max(t.Now.Sub(t.Expiry), t.Now.Sub(now)))
+		after = widen(after, max(t.Latest.Sub(t.Now), now.Sub(t.Now)))
+		now = t.Now
+	}
 	o := record.CheckOptions{
-		Name: p.name, Now: t.Now.UnixMilli(), LogAppendTime: cfg.LogAppendTime,
-		TimestampBefore: timestampLimit(widen(cfg.TimestampBefore, max(t.Now.Sub(t.Expiry), t.Now.Sub(now)))),
-		TimestampAfter:  timestampLimit(widen(cfg.TimestampAfter, max(t.Latest.Sub(t.Now), now.Sub(t.Now)))),
-		KeysRequired:    cfg.Compact, MaxBytes: max(1, int(cfg.MaxMessageBytes)), MaxDecompressed: int(cfg.MaxDecompressedBytes),
+		Name: p.name, Now: now.UnixMilli(), LogAppendTime: cfg.LogAppendTime, TimestampBefore: timestampLimit(before), TimestampAfter: timestampLimit(after),
+		KeysRequired: cfg.Compact, MaxBytes: max(1, int(cfg.MaxMessageBytes)), MaxDecompressed: int(cfg.MaxDecompressedBytes),
 	}
 	if cfg.ValidateHeader && !cfg.Compact {
 		// A compacted topic needs full validation, which rejects records without keys. Compaction would remove those.
 		o.Validation = record.HeaderOnly
 	}
 	return o
+}
+
+// dependsOnClusterTime reports false if a batch's header shows that this node's own clock accepts it. The cluster time could only
+// widen the limits, and reading it is a large part of a small batch's cost.
+func dependsOnClusterTime(b record.Batch, cfg *config.Topic, now time.Time) bool {
+	if cfg.LogAppendTime || cfg.TimestampBefore != math.MaxInt64 || len(b) < record.HeaderSize {
+		return true
+	}
+	newest := b.MaxTimestamp()
+	return newest <= 0 || newest-now.UnixMilli() > cfg.TimestampAfter.Milliseconds() // Some clients leave it unset.
 }
 
 // widen adds the doubt about the time to a timestamp limit, so that no producer is rejected whose clock may be right. That
