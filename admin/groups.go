@@ -321,17 +321,25 @@ const lastVersionWithTopicNames = 9
 
 // Commit sets the committed offsets of a group that has no members.
 func (c *Client) Commit(ctx context.Context, group string, next map[model.Partition]model.Offset) error {
+	commits := make(map[model.Partition]GroupOffset, len(next))
+	for p, offset := range next {
+		commits[p] = GroupOffset{Next: offset, Epoch: model.NoEpoch}
+	}
+	return c.SetCommits(ctx, group, commits)
+}
+
+// SetCommits is like [Client.Commit], but also sets the leader epoch and metadata.
+func (c *Client) SetCommits(ctx context.Context, group string, commits map[model.Partition]GroupOffset) error {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewOffsetCommitRequest()
 	req.GroupID = group
-	byTopic(sortedKeys(next), func(topic string, indexes []int32) {
+	byTopic(sortedKeys(commits), func(topic string, indexes []int32) {
 		t := wire.Extend(&req.Topics)
 		t.Name = topic
 		for _, i := range indexes {
-			p := wire.Extend(&t.Partitions)
-			p.PartitionIndex, p.CommittedMetadata = i, new("")
-			p.CommittedOffset = int64(next[model.Partition{Topic: topic, Index: i}])
+			p, at := wire.Extend(&t.Partitions), commits[model.Partition{Topic: topic, Index: i}]
+			p.PartitionIndex, p.CommittedOffset, p.CommittedLeaderEpoch, p.CommittedMetadata = i, int64(at.Next), int32(at.Epoch), &at.Metadata
 		}
 	})
 	resp, err := sendToCoordinator[*wire.OffsetCommitResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)

@@ -3,6 +3,7 @@ package dafka
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -20,21 +21,33 @@ import (
 // positionsGroup stores positions as the offsets of a Kafka group, on a broker that is a store of the mesh. The
 // broker maps producers to partitions. Positions of producers that it does not know yet are stored later.
 //
-// A group cannot store the time of its first subscription. Instead it commits where each partition stood at that time.
-// Partitions are numbered in order of arrival, so those after the last committed one are new.
+// The metadata of each commit has the times of the subscriptions that may match its topic. Without those, as after a reset
+// by Kafka's tools, the partitions after the last committed one count as new, because they are numbered in order of arrival.
 type positionsGroup struct {
 	group   string
 	cluster *cluster.Map
 	admin   *admin.Client
 	saved   positions
+	renewAt time.Time // When all positions are committed again.
 	reset   Reset
 	begun   map[string]int // For each topic, one past the last partition with a committed offset.
 	// producers lists each topic's producers, indexed by partition.
 	producers map[string][]string
 }
 
-// producersKey is the topic's setting that lists its producers.
-const producersKey = "dafka.producers"
+const (
+	// producersKey is the topic's setting that lists its producers.
+	producersKey = "dafka.producers"
+	// allTopics is the empty topic that takes the commit of a subscription to all topics.
+	allTopics = "_dafka_all_topics"
+	// renewInterval is far below the default of offsets.retention.minutes.
+	renewInterval = time.Hour
+)
+
+// commitMetadata is the metadata of a commit, as JSON.
+type commitMetadata struct {
+	Since map[string]time.Time `json:"since"`
+}
 
 func newPositionsGroup(group string, brokers []string, reset Reset) *positionsGroup {
 	o := conn.Options{ClientID: "barnabas-dafka"}
@@ -74,27 +87,51 @@ func (g *positionsGroup) refreshProducers(ctx context.Context) error {
 }
 
 func (g *positionsGroup) load(ctx context.Context) (progress, error) {
-	next, err := g.admin.Committed(ctx, g.group, false)
+	commits, err := g.admin.Commits(ctx, g.group, false)
 	if err == nil {
 		err = g.refreshProducers(ctx)
 	}
 	if err != nil {
 		return progress{}, err
 	}
-	g.saved = positions{}
-	for p, at := range next {
+	kept, isDated := progress{positions{}, map[string]time.Time{}}, map[string]bool{}
+	for p, at := range commits {
+		var m commitMetadata
+		if json.Unmarshal([]byte(at.Metadata), &m) == nil && len(m.Since) > 0 {
+			maps.Copy(kept.since, m.Since)
+			isDated[p.Topic] = true
+		}
 		if producers := g.producers[p.Topic]; p.Index >= 0 && int(p.Index) < len(producers) {
-			g.saved[rfc46.Partition{Subject: p.Topic, Address: producers[p.Index]}] = uint64(at)
+			kept.next[rfc46.Partition{Subject: p.Topic, Address: producers[p.Index]}] = uint64(at.Next)
 			g.begun[p.Topic] = max(g.begun[p.Topic], int(p.Index)+1)
 		}
 	}
-	kept := maps.Clone(g.saved)
+	g.saved = maps.Clone(kept.next)
 	for topic, first := range g.begun {
 		for _, address := range g.producers[topic][first:] {
-			kept[rfc46.Partition{Subject: topic, Address: address}] = 0
+			if !isDated[topic] {
+				kept.next[rfc46.Partition{Subject: topic, Address: address}] = 0
+			}
 		}
 	}
-	return progress{next: kept}, nil
+	return kept, nil
+}
+
+// send commits offsets.
+func (g *positionsGroup) send(ctx context.Context, next map[model.Partition]model.Offset, since map[string]time.Time) error {
+	commits, texts := map[model.Partition]admin.GroupOffset{}, map[string][]byte{}
+	for p, offset := range next {
+		if texts[p.Topic] == nil {
+			m := commitMetadata{maps.Clone(since)}
+			maps.DeleteFunc(m.Since, func(prefix string, _ time.Time) bool { return !strings.HasPrefix(p.Topic, prefix) })
+			var err error
+			if texts[p.Topic], err = json.Marshal(m); err != nil {
+				return err
+			}
+		}
+		commits[p] = admin.GroupOffset{Next: offset, Epoch: model.NoEpoch, Metadata: string(texts[p.Topic])}
+	}
+	return g.admin.SetCommits(ctx, g.group, commits)
 }
 
 // offsetsAt returns where a topic's partitions ended at a time.
@@ -112,12 +149,15 @@ func (g *positionsGroup) offsetsAt(ctx context.Context, at time.Time, topic stri
 // createTopics creates the subscribed topics that the broker lacks, because a group has offsets only in topics that exist.
 func (g *positionsGroup) createTopics(ctx context.Context, since map[string]time.Time) (failed error) {
 	for topic := range since {
-		if _, exists := g.producers[topic]; exists || g.begun[topic] > 0 || topic == "" || strings.HasPrefix(topic, "__") || g.reset == Earliest {
+		topic = cmp.Or(topic, allTopics)
+		if _, exists := g.producers[topic]; exists || g.begun[topic] > 0 || strings.HasPrefix(topic, "__") || g.reset == Earliest {
 			continue
 		}
 		switch err := g.admin.CreateTopics(ctx, admin.NewTopic{Name: topic, Partitions: 1}); {
 		case err == nil, errors.Is(err, wire.TopicAlreadyExists):
 			g.producers[topic] = nil
+		case topic == allTopics && errors.Is(err, wire.TopicAuthorizationFailed): // The commits of other topics have the time too.
+			g.begun[topic] = 1
 		case !errors.Is(err, wire.InvalidTopicException): // The broker will never store such a topic.
 			failed = err
 		}
@@ -129,7 +169,7 @@ func (g *positionsGroup) createTopics(ctx context.Context, since map[string]time
 func (g *positionsGroup) begin(ctx context.Context, since map[string]time.Time) error {
 	for topic, producers := range g.producers {
 		at := since[topic]
-		if len(producers) > 0 {
+		if len(producers) > 0 || topic == allTopics {
 			at = cmp.Or(at, since[""])
 		}
 		if at.IsZero() || g.begun[topic] > 0 || g.reset == Earliest {
@@ -140,7 +180,7 @@ func (g *positionsGroup) begin(ctx context.Context, since map[string]time.Time) 
 			maps.DeleteFunc(start, func(_ model.Partition, first model.Offset) bool { return first > 0 })
 		}
 		if err == nil && len(start) > 0 {
-			err = g.admin.Commit(ctx, g.group, start)
+			err = g.send(ctx, start, since)
 		}
 		if errors.Is(err, wire.UnknownTopicOrPartition) { // It was deleted, or not every broker knows it yet.
 			delete(g.producers, topic)
@@ -160,7 +200,25 @@ func (g *positionsGroup) partition(of rfc46.Partition) (p model.Partition, ok bo
 }
 
 func (g *positionsGroup) save(ctx context.Context, done progress) error {
-	return errors.Join(g.createTopics(ctx, done.since), g.commit(ctx, done))
+	return errors.Join(g.createTopics(ctx, done.since), g.commit(ctx, done), g.renew(ctx))
+}
+
+// renew repeats the commits now and then. If only those of idle producers expired, their records would be delivered again.
+func (g *positionsGroup) renew(ctx context.Context) error {
+	if time.Now().Before(g.renewAt) {
+		return nil
+	}
+	commits, err := g.admin.Commits(ctx, g.group, false)
+	maps.DeleteFunc(commits, func(p model.Partition, _ admin.GroupOffset) bool {
+		return len(g.producers[p.Topic]) == 0 && p.Topic != allTopics
+	})
+	if err == nil && len(commits) > 0 {
+		err = g.admin.SetCommits(ctx, g.group, commits)
+	}
+	if err == nil {
+		g.renewAt = time.Now().Add(renewInterval)
+	}
+	return err
 }
 
 func (g *positionsGroup) commit(ctx context.Context, done progress) error {
@@ -188,11 +246,10 @@ func (g *positionsGroup) commit(ctx context.Context, done progress) error {
 			delete(changed, of)
 		}
 	}
-	g.addNewPartitions(next)
 	if len(next) == 0 {
 		return nil
 	}
-	if err := g.admin.Commit(ctx, g.group, next); err != nil {
+	if err := g.send(ctx, next, done.since); err != nil {
 		return err
 	}
 	maps.Copy(g.saved, changed)
@@ -200,15 +257,4 @@ func (g *positionsGroup) commit(ctx context.Context, done progress) error {
 		g.begun[p.Topic] = max(g.begun[p.Topic], int(p.Index)+1)
 	}
 	return nil
-}
-
-// addNewPartitions adds the offset 0 for the new partitions before those in next, which would otherwise stop counting as new.
-func (g *positionsGroup) addNewPartitions(next map[model.Partition]model.Offset) {
-	for p := range maps.Clone(next) {
-		for p.Index--; int(p.Index) >= g.begun[p.Topic]; p.Index-- {
-			if _, ok := next[p]; !ok {
-				next[p] = 0
-			}
-		}
-	}
 }

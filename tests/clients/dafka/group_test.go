@@ -96,3 +96,17 @@ func TestGroupGetsFirstProducerOfAnEmptyOrMissingTopic(t *testing.T) {
 		b.expect(b.consumer(topic, inGroup), p, 0, 10)
 	}
 }
+
+func TestGroupOfAllTopicsOrAPrefixGetsATopicThatAppearsWhileItIsStopped(t *testing.T) {
+	b := newBridgedMesh(t, "offsets.topic.num.partitions=1")
+	for _, prefix := range []string{"", "sensor"} {
+		inGroup := func(c *dafka.Config) {
+			c.Consumer.Reset, c.Consumer.Group, c.Consumer.Brokers, c.Consumer.Siblings = dafka.Latest, "readers"+prefix, []string{b.node.Addr}, prefix != ""
+		}
+		must(t, b.consumer(prefix, inGroup).Close(testContext(t)))
+		p := b.producer(prefix + "new")
+		b.publish(p, 0, 10)
+		b.finish(p)
+		b.expect(b.consumer(prefix, inGroup), p, 0, 10)
+	}
+}
