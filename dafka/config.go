@@ -83,7 +83,7 @@ type Config struct {
 	// Public and Secret are the mesh's CURVE keys, each 40 characters of Z85 (curve/public_key and curve/secret_key).
 	// Without them, traffic is unencrypted, as in the C implementation, which lacks these settings.
 	Public, Secret string
-	// GapTimeout is an extension (consumer/gap_timeout): how long a consumer or a bridge waits for records that the reachable
+	// GapTimeout is an extension (consumer/gap_timeout): the least time that a consumer or a bridge waits for records that the reachable
 	// stores have missed or lost, before it skips them. 0 means forever.
 	GapTimeout time.Duration
 

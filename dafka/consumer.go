@@ -31,7 +31,7 @@ type Partition struct {
 	Producer string `json:"producer"`
 }
 
-// Skipped reports that no reachable store has a partition's records from From up to, but not including, To. Retention has
+// Skipped reports that no store has a partition's records from From up to, but not including, To. Retention has
 // deleted them, or they have been missing for consumer/gap_timeout.
 type Skipped struct {
 	Partition
@@ -408,6 +408,7 @@ func (c *Consumer) run() {
 func (c *Consumer) applyEffectsLocked() (records []Record, skips []rfc46.Skip) {
 	e := c.machine.Drain()
 	c.node.Publish(e.Sends)
+	mesh.LogStalls(c.log, e.Stalls)
 	for _, p := range e.Forgotten {
 		delete(c.delivered, p)
 		c.saved = false

@@ -58,7 +58,7 @@ func (p *PartitionInfo) Lag(store string) uint64 {
 	return p.Published - min(p.Published, p.Stored[store]) + p.Missing[store]
 }
 
-// Observer is a node that only inspects the mesh.
+// Observer is a node that inspects the mesh, and neither publishes nor consumes records.
 type Observer struct {
 	node *mesh.Node
 
@@ -68,6 +68,7 @@ type Observer struct {
 	pruneAt     int // The size of heard at which closed connections are removed.
 	partitions  map[Partition]*observedPartition
 	stores      map[string]*observedStore // By the address of the reader.
+	members     rfc46.Members
 }
 
 // subscriber holds the subscriptions of one connection.
@@ -181,6 +182,9 @@ func (o *Observer) receive(b *zmtp.Batch, from string) {
 		if _, err := m.ParseFrames(frames); err != nil {
 			o.node.Malformed()
 			continue
+		}
+		if m.Detail != nil {
+			o.members = o.members.Merge(m.Detail.Members...)
 		}
 		switch m.Kind {
 		case rfc46.Head, rfc46.DirectHead:

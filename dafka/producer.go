@@ -32,9 +32,6 @@ var (
 	ErrTopic = errors.New("dafka: illegal topic")
 )
 
-var errRolledBack = errors.New("is older than the records that a store has from it: " +
-	"start the producer again to publish its unacknowledged records in a new partition")
-
 // ProducerOptions configure a producer.
 type ProducerOptions struct {
 	Config *Config      // Nil means DefaultConfig.
@@ -45,15 +42,17 @@ type ProducerOptions struct {
 type Producer struct {
 	config *Config
 	topic  string
-	node   *mesh.Node
 	log    *slog.Logger
 
 	outbox *outbox.Outbox // Nil unless the producer is durable. Owned by run.
 
 	mu           sync.Mutex
+	node         *mesh.Node // Only run replaces it, so run reads it without the lock.
 	machine      *rfc46.Producer
+	base         uint64          // The number of records that stayed in earlier partitions.
+	ending       bool            // Close was called.
 	progress     chan struct{}   // Closed and replaced when records are acknowledged or persisted.
-	persistedEnd uint64          // One past the last record in the outbox.
+	persistedEnd uint64          // One past the last record in the outbox, plus base.
 	failed       error           // An outbox error, after which nothing is published.
 	subscribers  map[string]bool // The peers that have subscribed.
 	joined       time.Time
@@ -71,15 +70,15 @@ type Producer struct {
 
 // NewProducer joins a mesh. No other node has to be running yet. The producer gets a new address, and therefore a
 // new partition whose records start at 0. With producer/dir it is durable: it resumes its previous identity and
-// publishes unacknowledged records again. A copy of that directory gets a new address.
+// publishes unacknowledged records again. A copy of that directory gets a new address. So does, while it runs, a producer
+// whose directory may have been rolled back: its unacknowledged records are then numbered again from 0.
 func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 	if topic == "" || rfc46.CheckName(topic) != nil {
 		return nil, fmt.Errorf("%w: %q", ErrTopic, topic)
 	}
 	p := &Producer{topic: topic, config: orDefault(o.Config), log: orDiscard(o.Log), progress: make(chan struct{}), wake: wake.NewSignal()}
-	p.subscribers, p.joined = map[string]bool{}, time.Now()
 	p.closing, p.close = context.WithCancel(context.Background())
-	if err := p.join(); err != nil {
+	if err := p.open(); err != nil {
 		if p.outbox != nil {
 			err = errors.Join(err, p.outbox.Close(p.machine))
 		}
@@ -90,7 +89,7 @@ func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 	return p, nil
 }
 
-func (p *Producer) join() error {
+func (p *Producer) open() error {
 	x, address := &p.config.Producer, mesh.NewAddress()
 	var resume *rfc46.ProducerState
 	var err error
@@ -103,9 +102,17 @@ func (p *Producer) join() error {
 		}
 		address, p.persistedEnd = p.outbox.Address(), p.outbox.End()
 	}
+	p.mu.Lock() // The first message must wait until node is set.
+	defer p.mu.Unlock()
+	return p.joinLocked(address, resume)
+}
+
+func (p *Producer) joinLocked(address string, resume *rfc46.ProducerState) error {
+	x := &p.config.Producer
+	p.subscribers, p.joined = map[string]bool{}, time.Now()
 	p.machine = rfc46.NewProducer(time.Now(), rfc46.ProducerOptions{
 		Address: address, Topic: p.topic, HeadInterval: x.HeadInterval, MinAcks: x.MinAcks, TerminateUnacked: x.TerminateUnacked,
-		MaxRecords: x.MaxRecords, MaxBytes: x.MaxBytes, Resume: resume,
+		MaxRecords: x.MaxRecords, MaxBytes: x.MaxBytes, ConfirmTimeout: 2 * p.config.Beacon.Timeout, Resume: resume,
 	})
 	mo, err := p.config.meshOptions(p.log)
 	if err != nil {
@@ -115,10 +122,34 @@ func (p *Producer) join() error {
 	mo.HighWaterBytes = peerQueueBytes(x.MaxBytes, x.MaxRecords, p.topic)
 	mo.Inlets = []mesh.Inlet{{Prefixes: rfc46.ProducerPrefixes(address), HighWater: x.HighWatermark, Receive: p.receive}}
 	mo.Subscribed, mo.Left = p.subscribed, p.peerLeft
-	p.mu.Lock() // The first message must wait until node is set.
-	defer p.mu.Unlock()
-	p.node, err = mesh.Join(mo)
+	node, err := mesh.Join(mo)
+	if err == nil {
+		p.node = node
+	}
 	return err
+}
+
+// moveLocked continues in a new partition. It releases the lock while the old node stops.
+func (p *Producer) moveLocked() error {
+	p.mu.Unlock()
+	_ = p.node.Close(p.closing) // Its unsent messages are obsolete.
+	p.mu.Lock()
+	state, err := p.outbox.Move(p.machine)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrDir, err)
+	}
+	p.base += p.machine.First()
+	p.persistedEnd = p.base + p.outbox.End()
+	if err = p.joinLocked(p.outbox.Address(), state); p.ending {
+		p.machine.Terminate()
+	}
+	return err
+}
+
+func (p *Producer) currentNode() *mesh.Node {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.node
 }
 
 // minQueueBytes is the smallest queue limit for a peer, in bytes.
@@ -149,13 +180,13 @@ func orDiscard(l *slog.Logger) *slog.Logger {
 }
 
 // Address returns the producer's mesh address, which also names its partition.
-func (p *Producer) Address() string { return p.node.Address() }
+func (p *Producer) Address() string { return p.currentNode().Address() }
 
 // Topic returns the producer's topic.
 func (p *Producer) Topic() string { return p.topic }
 
 // Stats returns the counters of the producer's node.
-func (p *Producer) Stats() Stats { return Stats(p.node.Stats()) }
+func (p *Producer) Stats() Stats { return Stats(p.currentNode().Stats()) }
 
 // Stats holds the counters of a mesh node.
 type Stats mesh.Stats
@@ -235,11 +266,11 @@ func (p *Producer) Flush(ctx context.Context) error {
 		return nil
 	}
 	p.mu.Lock()
-	end := p.machine.Next()
+	end := p.base + p.machine.Next()
 	p.mu.Unlock()
 	for {
 		p.mu.Lock()
-		first, progress, failed := p.machine.First(), p.progress, p.failed
+		first, progress, failed := p.base+p.machine.First(), p.progress, p.failed
 		p.mu.Unlock()
 		if first >= end || failed != nil {
 			return failed
@@ -254,7 +285,7 @@ func (p *Producer) Flush(ctx context.Context) error {
 // machine. It returns at once if the producer is not durable.
 func (p *Producer) Persist(ctx context.Context) error {
 	p.mu.Lock()
-	end := p.machine.Next()
+	end := p.base + p.machine.Next()
 	p.mu.Unlock()
 	for p.outbox != nil {
 		p.mu.Lock()
@@ -285,6 +316,7 @@ func (p *Producer) Close(ctx context.Context) error { return p.closed(ctx) }
 
 func (p *Producer) shutDown(ctx context.Context) error {
 	p.mu.Lock()
+	p.ending = true
 	p.machine.Terminate()
 	p.notifyWaitersLocked() // This wakes blocked calls of Publish.
 	p.mu.Unlock()
@@ -338,13 +370,13 @@ func (p *Producer) awaitDiscovery(ctx context.Context) {
 	x := &p.config.Producer
 	p.mu.Lock()
 	silent := p.machine.Next() == 0 || x.TerminateUnacked || p.failed != nil
+	soonest := p.joined.Add(min(minLifetime, x.HeadInterval))
 	p.mu.Unlock()
 	if silent {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, x.HeadInterval)
 	defer cancel()
-	soonest := p.joined.Add(min(minLifetime, x.HeadInterval))
 	for ctx.Err() == nil && (time.Now().Before(soonest) || p.hasUninformedPeer()) {
 		pause(ctx, slowPeerWait)
 	}
@@ -375,10 +407,6 @@ func (p *Producer) receive(b *zmtp.Batch, from string) {
 			continue
 		}
 		p.machine.Handle(time.Now(), &m, from)
-	}
-	if p.machine.RolledBack() && p.failed == nil {
-		p.failed = fmt.Errorf("%w: %s %w", ErrDir, p.config.Producer.Dir, errRolledBack)
-		p.notifyWaitersLocked()
 	}
 	p.notifyIfAckedLocked(first)
 	p.mu.Unlock()
@@ -413,128 +441,4 @@ func (p *Producer) peerLeft(peer rfc46.Peer) {
 	defer p.mu.Unlock()
 	p.machine.StoreLeft(peer.Address)
 	delete(p.subscribers, peer.Address)
-}
-
-const (
-	// fetchRecordsPerTurn is the number of fetched records that are sent in one turn.
-	fetchRecordsPerTurn = 256
-	// slowPeerWait is how long responses wait for a peer's full queue, and the pause afterwards.
-	slowPeerWait = 5 * time.Millisecond
-)
-
-// run sends the state machine's messages. Publish only adds records to the state machine, so that many are sent
-// together.
-func (p *Producer) run() {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		select {
-		case <-p.closing.Done():
-			p.turn()
-			return
-		case <-p.wake:
-		case <-timer.C:
-		}
-		next := p.turn()
-		timer.Reset(next)
-	}
-}
-
-// turn does the pending work and returns the time until there is more.
-func (p *Producer) turn() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	now := time.Now()
-	first := p.machine.First()
-	p.machine.Tick(now)
-	more := p.machine.Serve(fetchRecordsPerTurn)
-	slow := p.publishLocked()
-	p.notifyIfAckedLocked(first)
-	switch {
-	case slow:
-		return slowPeerWait
-	case more:
-		return 0
-	}
-	if at := p.machine.Deadline(); !at.IsZero() {
-		return max(0, at.Sub(now))
-	}
-	return time.Hour
-}
-
-// publishLocked sends the state machine's messages. It releases the lock while it blocks, so that Publish,
-// acknowledgements and cancellation proceed. Only run calls it, which preserves the order. It reports whether a
-// fetching peer reads slowly, because a peer that gets an incomplete response retries only after a second.
-func (p *Producer) publishLocked() (slow bool) {
-	sends := p.machine.Drain()
-	responses := len(sends) // Index of the first response; responses follow all other messages.
-	for responses > 0 && isResponse(&sends[responses-1]) {
-		responses--
-	}
-	if p.outbox == nil && !p.config.Producer.BackPressure && responses == len(sends) {
-		p.node.Publish(sends)
-		return false
-	}
-	p.inFlight = append(p.inFlight[:0], sends...)
-	sends = p.inFlight
-	p.sending, p.pendingCount = true, 0
-	if p.outbox != nil && !p.persistLocked(sends) {
-		sends, responses = nil, 0
-	}
-	p.mu.Unlock()
-	p.publish(sends[:responses])
-	unsent := p.sendResponses(sends[responses:])
-	p.mu.Lock()
-	p.machine.Unserved(unsent)
-	p.sending = false
-	p.notifyWaitersLocked()
-	if clear(p.inFlight); cap(p.inFlight) > 2*maxPendingRecords {
-		p.inFlight = nil
-	}
-	return len(unsent) > 0
-}
-
-func isResponse(s *rfc46.Send) bool {
-	return s.Kind == rfc46.DirectRecord || s.Kind == rfc46.DirectHead
-}
-
-func (p *Producer) publish(sends []rfc46.Send) {
-	if !p.config.Producer.BackPressure {
-		p.node.Publish(sends)
-		return
-	}
-	if done, err := p.node.PublishWait(p.closing, sends); err != nil {
-		p.node.Publish(sends[done:])
-	}
-}
-
-// sendResponses sends responses, waits briefly for a slow peer, and returns the unsent ones.
-func (p *Producer) sendResponses(sends []rfc46.Send) (unsent []rfc46.Send) {
-	if len(sends) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(p.closing, slowPeerWait)
-	defer cancel()
-	done, _ := p.node.PublishWait(ctx, sends)
-	return sends[done:]
-}
-
-// persistLocked writes new records to the outbox and reports whether they may be published. It releases the lock, so
-// records published in the meantime form the next batch.
-func (p *Producer) persistLocked(sends []rfc46.Send) bool {
-	if p.failed != nil && !errors.Is(p.failed, errRolledBack) {
-		return false
-	}
-	first := p.machine.First()
-	p.mu.Unlock()
-	p.outbox.DeleteAcked(first)
-	err := p.outbox.Persist(sends)
-	p.mu.Lock()
-	p.persistedEnd = p.outbox.End()
-	if err != nil {
-		p.failed = fmt.Errorf("%w: %w", ErrDir, err)
-		p.log.Error("cannot persist records, not publishing them", "err", err)
-	}
-	p.notifyWaitersLocked()
-	return p.failed == nil
 }

@@ -19,9 +19,11 @@ services:
   store1: &store
     <<: *node
     command: [dafka, store, -c, /mesh.zpl, --data-dir, /data, --http, "0.0.0.0:9646"]
+    hostname: store1 # A store on a new volume then replaces its predecessor.
     volumes: ["store1:/data"]
   store2:
     <<: *store
+    hostname: store2
     volumes: ["store2:/data"]
   bridge:
     <<: *node

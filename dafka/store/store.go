@@ -41,6 +41,9 @@ func New(c *dafka.Config, o Options) (*Store, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
+	if o.FS == nil {
+		o.FS = vfs.OS{}
+	}
 	x := &c.Store
 	logs, err := storelog.Open(x.DB, storelog.Options{
 		FS: o.FS, Sync: x.Sync, SegmentBytes: x.SegmentBytes, Age: x.RetentionTime, Bytes: x.RetentionSize, DiskPercent: x.DiskPercent,
@@ -50,14 +53,14 @@ func New(c *dafka.Config, o Options) (*Store, error) {
 		return nil, fmt.Errorf("dafka/store: %w", err)
 	}
 	s := &Store{logs: logs}
-	if err := s.join(c, o.Log); err != nil {
+	if err := s.join(c, &mesh.MembersFile{FS: o.FS, Dir: x.DB, Log: o.Log}, o.Log); err != nil {
 		return nil, errors.Join(fmt.Errorf("dafka/store: %w", err), logs.Close())
 	}
 	return s, nil
 }
 
 // join creates the two nodes and starts the goroutines.
-func (s *Store) join(c *dafka.Config, log *slog.Logger) error {
+func (s *Store) join(c *dafka.Config, members *mesh.MembersFile, log *slog.Logger) error {
 	security, err := mesh.ParseSecurity(c.Public, c.Secret)
 	if err != nil {
 		return err
@@ -69,8 +72,9 @@ func (s *Store) join(c *dafka.Config, log *slog.Logger) error {
 	}
 	reads := mesh.NewAddress()
 	s.reader = newReader(s.logs, reads, log)
-	s.writer = newWriter(s.logs, rfc46.WriterOptions{
+	s.writer = newWriter(s.logs, s.reader, members, rfc46.WriterOptions{
 		Address: s.logs.Address(), Reader: reads, Retention: c.Store.RetentionTime, HeadRequestInterval: mesh.HeadRequestBeacons * c.Beacon.Interval,
+		Location: members.Location(), Members: members.Load(),
 	}, log)
 	if err := s.reader.Join(reads, o); err != nil {
 		return err

@@ -86,7 +86,7 @@ func TestStoreLogsPartitionLimitSparingly(t *testing.T) {
 	}
 	defer logs.Close()
 	var logged bytes.Buffer
-	w := newWriter(logs, rfc46.WriterOptions{Address: "WRITER", MaxPartitions: 1}, slog.New(slog.NewTextHandler(&logged, nil)))
+	w := newWriter(logs, newReader(logs, "READER", nil), nil, rfc46.WriterOptions{Address: "WRITER", MaxPartitions: 1}, slog.New(slog.NewTextHandler(&logged, nil)))
 	now := time.Now()
 	logCount := func() int {
 		w.drainEffects()

@@ -19,10 +19,11 @@ const maxBacklogBytes = 32 << 20
 // writer is the node that receives records. Its inlets pass them to the state machine, and run stores them and
 // sends the resulting messages.
 type writer struct {
-	logs *storelog.Logs
-	log  *slog.Logger
-	node *mesh.Node
-	o    rfc46.WriterOptions
+	logs   *storelog.Logs
+	reader *reader
+	log    *slog.Logger
+	node   *mesh.Node
+	o      rfc46.WriterOptions
 
 	mu      sync.Mutex
 	machine *rfc46.Writer
@@ -31,6 +32,7 @@ type writer struct {
 	wake wake.Signal
 
 	// Only the run goroutine uses the fields below.
+	members *mesh.MembersFile
 	work    rfc46.Work
 	storing []*zmtp.Batch
 	// rejectedLogged is the number of rejected messages when that was last logged, at rejectedLoggedAt.
@@ -38,8 +40,9 @@ type writer struct {
 	rejectedLoggedAt time.Time
 }
 
-func newWriter(logs *storelog.Logs, o rfc46.WriterOptions, log *slog.Logger) *writer {
-	w := &writer{logs: logs, log: log, wake: wake.NewSignal(), o: o, machine: rfc46.NewWriter(time.Now(), o)}
+func newWriter(logs *storelog.Logs, r *reader, members *mesh.MembersFile, o rfc46.WriterOptions, log *slog.Logger) *writer {
+	w := &writer{logs: logs, reader: r, members: members, log: log, wake: wake.NewSignal(), o: o, machine: rfc46.NewWriter(time.Now(), o)}
+	r.SetMembers(w.machine.Members())
 	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
 	logs.Report(time.Now(), w.machine)
 	logs.Watch(func(rfc46.Partition) { w.wake.Wake() })
@@ -130,6 +133,8 @@ func (w *writer) run(ctx context.Context) {
 // if it stored any, because their outcome needs another turn.
 func (w *writer) turn() bool {
 	w.drainEffects()
+	w.members.Save(time.Now(), w.work.Members)
+	w.reader.SetMembers(w.work.Members)
 	w.node.Publish(w.work.Sends)
 	w.logs.Forget(w.work.Forgotten)
 	if len(w.work.Runs) > 0 {

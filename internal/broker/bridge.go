@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/dafka"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/private"
@@ -28,21 +29,23 @@ func (b *Broker) startBridge() error {
 	if !b.config.Dafka.Enable {
 		return nil
 	}
-	mesh, err := b.meshConfig()
+	settings, err := b.meshConfig()
 	if err != nil {
 		return fmt.Errorf("dafka.config: %w", err)
 	}
 	id := b.dirs.Metadata.Meta().Directory
 	x, err := bridge.Start(bridge.Options{
-		Config: mesh, Self: b.NodeID(), Address: strings.ToUpper(hex.EncodeToString(id[:])), Partition: b.replicas.Load().PartitionOf,
+		Config: settings, Self: b.NodeID(), Address: strings.ToUpper(hex.EncodeToString(id[:])), Partition: b.replicas.Load().PartitionOf,
 		ClusterID: b.ClusterID(), ToController: b.requestDafkaPartitions, Allows: b.allowsMesh, IsUnwritten: b.isUnwritten,
 		MaxPartitions: b.config.Dafka.MaxPartitions, Now: b.opts.Now, Clock: b.time.Times, Log: b.log("bridge"),
+		Members:       &mesh.MembersFile{FS: b.dirs.Metadata.FS(), Dir: b.dirs.Metadata.Path(), Log: b.log("bridge")},
+		HasController: func() bool { return b.quorum.Status().Leader != model.NoNode },
 	}, b.quorum.Image())
 	if err != nil {
 		return fmt.Errorf("dafka: %w", err)
 	}
 	b.bridge = x
-	b.dafkaPort.Store(dafkaPort(x.Endpoints(), mesh.Secret != ""))
+	b.dafkaPort.Store(dafkaPort(x.Endpoints(), settings.Secret != ""))
 	b.publishing.Lock()
 	b.subscribers = append(b.subscribers, x.Publish)
 	b.publishing.Unlock()

@@ -38,7 +38,8 @@ between them (Dafka, ZeroMQ's RFC 46). It interoperates with unmodified nodes of
 		Args: cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newDafkaTowerCmd(), newDafkaStoreCmd(), newDafkaProduceCmd(), newDafkaConsumeCmd(), newDafkaStatusCmd(), newDafkaBenchCmd(), newDafkaKeysCmd())
+	cmd.AddCommand(newDafkaTowerCmd(), newDafkaStoreCmd(), newDafkaProduceCmd(), newDafkaConsumeCmd(), newDafkaStatusCmd(),
+		newDafkaRemoveStoreCmd(), newDafkaBenchCmd(), newDafkaKeysCmd())
 	return cmd
 }
 

@@ -21,6 +21,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 )
 
+// defaultWait is enough for all nodes to be heard, with the default beacon interval.
+const defaultWait = 2500 * time.Millisecond
+
 type dafkaStatusFlags struct {
 	dafkaFlags
 	wait         time.Duration
@@ -47,7 +50,7 @@ The exit code is 1 if a stored record is in fewer stores than --min-stores or, w
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	f.addNode(cmd)
-	cmdline.DurationVar(cmd.Flags(), &f.wait, "wait", 2500*time.Millisecond, "how long to listen")
+	cmdline.DurationVar(cmd.Flags(), &f.wait, "wait", defaultWait, "how long to listen")
 	cmd.Flags().IntVar(&f.minStores, "min-stores", 1, "fail if a stored record is in fewer stores than this")
 	cmd.Flags().StringVar(&f.replace, "replace", "", "fail unless other stores have all records of the store with this ID")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
@@ -69,7 +72,7 @@ func (f *dafkaStatusFlags) run(cmd *cobra.Command) error {
 	backoff.Sleep(cmd.Context(), f.wait*2/3)
 	o.Refresh() // By now, healthy stores have all that any of them had at first.
 	backoff.Sleep(cmd.Context(), f.wait/3)
-	nodes, partitions, stores, towers := o.Nodes(), o.Partitions(), o.Stores(), o.Stats().Towers
+	nodes, partitions, stores, down, towers := o.Nodes(), o.Partitions(), o.Stores(), o.DownStores(), o.Stats().Towers
 	if err := errors.Join(cmd.Context().Err(), o.Close(context.Background())); err != nil {
 		return err
 	}
@@ -81,12 +84,13 @@ func (f *dafkaStatusFlags) run(cmd *cobra.Command) error {
 	switch out := cmd.OutOrStdout(); {
 	case f.json:
 		err = json.NewEncoder(out).Encode(map[string]any{
-			"nodes": emptyIfNil(nodes), "partitions": emptyIfNil(partitions), "stores": emptyIfNil(stores), "problems": emptyIfNil(problems),
+			"nodes": emptyIfNil(nodes), "partitions": emptyIfNil(partitions), "stores": emptyIfNil(stores), "down_stores": emptyIfNil(down),
+			"problems": emptyIfNil(problems),
 		})
 	case len(nodes) == 0:
 		fmt.Fprintln(cmd.ErrOrStderr(), "found a tower but no other node")
 	default:
-		err = errors.Join(showMesh(out, nodes, partitions), showStores(out, stores))
+		err = errors.Join(showMesh(out, nodes, partitions), showStores(out, stores), showDownStores(out, down))
 	}
 	if err == nil && len(problems) > 0 {
 		return errors.New(strings.Join(problems, "; "))
@@ -131,6 +135,19 @@ func showStores(to io.Writer, stores []dafka.StoreInfo) error {
 	fmt.Fprintln(w, "STORE ID\tRECORDS\tMISSING\tONLY HERE\tVERIFIED\tREPLACEABLE\tREADERS")
 	for _, s := range stores {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%s\t%s\t%s\n", s.ID, s.Records, s.Missing, s.Only, yesOrNo(s.Verified), yesOrNo(s.Replaceable), strings.Join(s.Readers, " "))
+	}
+	return w.Flush()
+}
+
+func showDownStores(to io.Writer, stores []dafka.DownStore) error {
+	if len(stores) == 0 {
+		return nil
+	}
+	fmt.Fprintln(to, "\nThese stores are down. Start them, or run \"barnabas dafka remove-store ID\" if they are gone.")
+	w := output.NewTable(to)
+	fmt.Fprintln(w, "STORE ID\tLOCATION")
+	for _, s := range stores {
+		fmt.Fprintf(w, "%s\t%s\n", s.ID, s.Location)
 	}
 	return w.Flush()
 }

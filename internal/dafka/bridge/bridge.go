@@ -33,6 +33,9 @@ type Options struct {
 	Partition func(model.TopicID, model.Partition) (*partition.Partition, error)
 	// ClusterID identifies the store that the cluster's bridges form together.
 	ClusterID string
+	Members   *mesh.MembersFile
+	// HasController reports whether the node knows an active controller. Otherwise its metadata may be old.
+	HasController func() bool
 	// ToController has the active controller's [Assigner] serve a request.
 	ToController func(ctx context.Context, request []byte) ([]byte, error)
 	// Allows reports whether an image's ACLs allow the mesh an operation on a topic.
@@ -87,6 +90,7 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 	b.admission = newAdmission(b)
 	b.writer = newWriter(b, o.Address, reads)
 	b.reader = newReader(b, reads, o.Address)
+	b.reader.SetMembers(b.writer.machine.Members())
 	b.publisher = newPublisher(b)
 	b.Publish(nil, image)
 	if err := b.reader.Join(reads, mo); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/dafka"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
@@ -151,6 +152,7 @@ func (c *testCluster) bridge() *Bridge {
 	b := &Bridge{opts: Options{
 		Config: dafka.DefaultConfig(), Self: 1, ClusterID: "cluster", Partition: c.find, MaxPartitions: 1000,
 		Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler),
+		Members: &mesh.MembersFile{FS: vfs.NewMem(), Dir: "/"}, HasController: func() bool { return true },
 		Allows:      func(*metadata.Image, acl.Operation, string) bool { return true },
 		IsUnwritten: func(context.Context, string) (bool, error) { return false, nil },
 	}}

@@ -19,8 +19,24 @@ type reader struct {
 }
 
 func newReader(b *Bridge, address, writer string) *reader {
-	machine := rfc46.NewReader(rfc46.ReaderOptions{Address: address, Writer: writer, Store: b.opts.ClusterID})
-	return &reader{FetchServer: mesh.NewFetchServer(machine), bridge: b, table: &table{}}
+	r := &reader{bridge: b, table: &table{}}
+	r.FetchServer = mesh.NewFetchServer(rfc46.NewReader(rfc46.ReaderOptions{Address: address, Writer: writer, Store: b.opts.ClusterID, IsEnd: r.isEndLocked}))
+	return r
+}
+
+// isEndLocked lets only a partition's leader speak for the cluster, and only when its whole log is committed.
+func (r *reader) isEndLocked(of rfc46.Partition, end uint64) bool {
+	switch p := r.table.byPartition[of]; {
+	case p == nil || !p.mayRead && !p.mayWrite:
+		return r.bridge.opts.HasController()
+	case p.replica == nil:
+		return false
+	case !p.mayRead && p.published:
+		return true
+	default:
+		s, err := p.replica.State(p.epoch)
+		return err == nil && uint64(s.End) <= end
+	}
 }
 
 func (r *reader) applyTable(t *table) {

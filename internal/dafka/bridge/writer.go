@@ -54,6 +54,7 @@ func newWriter(b *Bridge, address, reader string) *writer {
 	w := &writer{bridge: b, table: &table{}, wake: wake.NewSignal(), appender: newAppender(b)}
 	w.opts = rfc46.WriterOptions{
 		Address: address, Reader: reader, Store: b.opts.ClusterID, SkipTimeout: skipTimeout, GapTimeout: cmp.Or(b.opts.Config.GapTimeout, rfc46.Forever),
+		Location: b.opts.Members.Location(), Members: b.opts.Members.Load(), AppendsOnly: true,
 	}
 	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
 	w.machine = rfc46.NewWriter(time.Now(), w.opts)
@@ -218,7 +219,7 @@ func (w *writer) knownLocked(m *rfc46.Message) *meshPartition {
 // admittedLocked reports whether the state machine should see m. It filters out producers that have no partition
 // here.
 func (w *writer) admittedLocked(m *rfc46.Message) bool {
-	if m.Kind == rfc46.StoreHello {
+	if m.Kind == rfc46.StoreHello || m.Kind == rfc46.HeadsEnd || m.Kind == rfc46.Stores {
 		return true
 	}
 	p := w.knownLocked(m)
@@ -271,6 +272,8 @@ func (w *writer) turn() bool {
 	for _, p := range due {
 		w.bridge.reader.updateHolding(p)
 	}
+	w.bridge.opts.Members.Save(time.Now(), w.work.Members)
+	w.bridge.reader.SetMembers(w.work.Members)
 	w.node.Publish(w.work.Sends)
 	w.outcomes = w.appender.appendRuns(t, w.work.Runs)
 	w.work.Clear()
@@ -294,6 +297,7 @@ func (w *writer) drainEffects(due []*meshPartition) *table {
 	w.machine.Tick(time.Now())
 	e := w.machine.Drain()
 	w.work.CopyFrom(e)
+	mesh.LogStalls(w.bridge.opts.Log, e.Stalls)
 	for _, s := range e.Skips {
 		w.bridge.opts.Log.Warn("skipping records of a dafka producer that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}

@@ -56,6 +56,10 @@ type identity struct {
 	// PageCache is the [vfs.Capabilities.PageCache] while published records may be unsynced, and otherwise 0.
 	PageCache uint64       `json:"page_cache,omitempty"`
 	Restarts  []rfc46.Mark `json:"restarts,omitempty"`
+	// Mount is the [vfs.Capabilities.PageCache] of the last start. While it stays the same, nothing was rolled back.
+	Mount       uint64        `json:"mount,omitempty"`
+	Unconfirmed uint64        `json:"unconfirmed,omitempty"` // See [rfc46.ProducerState].
+	Stores      rfc46.Members `json:"stores,omitempty"`
 }
 
 const (
@@ -66,6 +70,8 @@ const (
 	outboxSegment    = 16 << 20
 	outboxBatch      = 1 << 20 // Bytes of content in a batch, unless one record is larger.
 )
+
+var errCopy = errors.New("the directory is a copy, or may have lost unsynced records")
 
 // Open opens or creates a directory and loads its state.
 func Open(opts Options) (*Outbox, *rfc46.ProducerState, error) {
@@ -95,23 +101,35 @@ func (o *Outbox) resume() (*rfc46.ProducerState, error) {
 	if o.id.First = max(o.log.Start(), o.id.First); o.id.First > o.log.End() {
 		return nil, fmt.Errorf("records up to %d are missing: the log ends at %d", o.id.First, o.log.End())
 	}
-	if isOriginal {
+	mount := o.pageCache()
+	isRemounted := mount == 0 || mount != o.id.Mount
+	switch {
+	case !isOriginal:
+		o.changeAddress(errCopy)
+	case isRemounted && o.End() == 0: // There is no partition to continue.
+		o.id.Address, o.id.Restarts = o.opts.NewAddress(), nil
+	default:
 		o.id.Restarts = slices.DeleteFunc(o.id.Restarts, func(m rfc46.Mark) bool { return m.Sequence >= o.End() })
 		o.id.Restarts = append(o.id.Restarts, rfc46.Mark{Sequence: o.End(), Time: o.opts.Now()})
-	} else {
-		o.changeAddress()
+		if isRemounted && o.id.Unconfirmed == 0 {
+			o.id.Unconfirmed = o.End()
+		}
 	}
-	if o.id.PageCache = 0; !o.opts.Sync {
-		o.id.PageCache = o.pageCache()
+	if o.id.Mount, o.id.PageCache = mount, 0; !o.opts.Sync {
+		o.id.PageCache = mount
 	}
+	return o.begin()
+}
+
+// begin saves the identity, and returns the state of the producer that has it.
+func (o *Outbox) begin() (*rfc46.ProducerState, error) {
 	if err := o.save(); err != nil {
 		return nil, err
 	}
-	return o.load()
-}
-
-func (o *Outbox) load() (*rfc46.ProducerState, error) {
-	state := &rfc46.ProducerState{First: uint64(o.id.First - o.id.Base), Restarts: o.id.Restarts}
+	state := &rfc46.ProducerState{First: uint64(o.id.First - o.id.Base), Restarts: o.id.Restarts, Members: o.id.Stores}
+	if o.id.Unconfirmed > 0 {
+		state.Unconfirmed = min(max(o.id.Unconfirmed, state.First), o.End()) // The file may be damaged.
+	}
 	if last, err := o.log.MaxTimestamp(); err == nil && last.Timestamp > 0 {
 		state.Time = rfc46.Timestamp(last.Timestamp)
 	}
@@ -157,12 +175,12 @@ func (o *Outbox) readIdentity() (isOriginal bool, err error) {
 func (o *Outbox) pageCache() uint64 { return o.opts.FS.Capabilities(o.opts.Dir).PageCache }
 
 // changeAddress makes the unacknowledged records the first ones of a new partition.
-func (o *Outbox) changeAddress() {
+func (o *Outbox) changeAddress(reason error) {
 	was := o.id.Address
 	o.id.First = max(o.id.First, o.log.Start())
-	o.id.Address, o.id.Base, o.id.Restarts = o.opts.NewAddress(), o.id.First, nil
+	o.id.Address, o.id.Base, o.id.Restarts, o.id.Unconfirmed = o.opts.NewAddress(), o.id.First, nil, 0
 	if was != "" {
-		o.opts.Log.Warn("producer directory is a copy or was rolled back, continuing in a new partition", "dir", o.opts.Dir, "was", was, "producer", o.id.Address)
+		o.opts.Log.Warn("continuing in a new partition", "reason", reason, "dir", o.opts.Dir, "was", was, "producer", o.id.Address)
 	}
 }
 
@@ -191,8 +209,52 @@ func (o *Outbox) Address() string { return o.id.Address }
 // End returns one past the last sequence number in the log.
 func (o *Outbox) End() uint64 { return uint64(o.log.End() - o.id.Base) }
 
-// Persist writes the new records among sends, and returns when they would survive a crash.
-func (o *Outbox) Persist(sends []rfc46.Send) error {
+// Status is what an outbox needs to know of its producer.
+type Status struct {
+	first         uint64
+	isUnconfirmed bool
+	abandoned     error
+	stores        rfc46.Members
+}
+
+// StatusOf returns the status that belongs to the messages just drained from p.
+func StatusOf(p *rfc46.Producer) Status {
+	return Status{p.First(), p.IsUnconfirmed(), p.Abandoned(), p.Members()}
+}
+
+// Persist stores a producer's status and new records. Once they would survive a crash, it returns the messages to publish.
+// It modifies sends.
+func (o *Outbox) Persist(s Status, sends []rfc46.Send) ([]rfc46.Send, error) {
+	o.deleteAcked(s.first)
+	if err := o.append(sends); err != nil || s.abandoned != nil {
+		return nil, err
+	}
+	if isConfirmed := o.id.Unconfirmed > 0 && !s.isUnconfirmed; isConfirmed || !slices.Equal(o.id.Stores, s.stores) {
+		if o.id.Stores = s.stores; isConfirmed {
+			o.id.Unconfirmed = 0
+		}
+		if err := o.save(); err != nil {
+			return nil, err
+		}
+	}
+	if s.isUnconfirmed {
+		sends = slices.DeleteFunc(sends, func(m rfc46.Send) bool { return m.Kind == rfc46.Record })
+	}
+	return sends, nil
+}
+
+// Move gives the records of a producer that has abandoned its partition to a successor, and returns that one's state.
+func (o *Outbox) Move(p *rfc46.Producer) (*rfc46.ProducerState, error) {
+	if err := errors.Join(o.append(p.Drain()), o.deleteBefore(o.id.Base+model.Offset(p.First()))); err != nil {
+		return nil, err
+	}
+	o.id.Stores = p.Members()
+	o.changeAddress(p.Abandoned())
+	return o.begin()
+}
+
+// append writes the new records among sends.
+func (o *Outbox) append(sends []rfc46.Send) error {
 	end := o.log.End()
 	for i := range sends {
 		s := &sends[i]
@@ -227,9 +289,9 @@ func (o *Outbox) write() (err error) {
 	return err
 }
 
-// DeleteAcked deletes acknowledged records. Only whole segments go, so it also saves their end now and then: after a crash,
+// deleteAcked deletes acknowledged records. Only whole segments go, so it also saves their end now and then: after a crash,
 // the producer may get a new address, under which stores cannot recognize duplicates.
-func (o *Outbox) DeleteAcked(end uint64) {
+func (o *Outbox) deleteAcked(end uint64) {
 	err := o.deleteBefore(o.id.Base + model.Offset(end))
 	if err == nil && o.log.Start() > o.id.First && o.opts.Now().Sub(o.savedAt) >= saveInterval {
 		err = o.save()
@@ -253,11 +315,11 @@ func (o *Outbox) deleteBefore(first model.Offset) error {
 	return err
 }
 
-// Close saves the state of the producer, which has stopped. If that has found a rollback, its successor gets a new address.
+// Close saves the state of the producer, which has stopped. If that has abandoned its partition, its successor gets a new address.
 func (o *Outbox) Close(p *rfc46.Producer) error {
-	if o.DeleteAcked(p.First()); p.RolledBack() {
-		o.changeAddress()
+	if o.deleteAcked(p.First()); p.Abandoned() != nil {
+		o.changeAddress(p.Abandoned())
 	}
-	o.id.PageCache = 0
+	o.id.PageCache, o.id.Stores = 0, p.Members()
 	return errors.Join(o.save(), o.log.Close(), o.lock.Close())
 }

@@ -32,13 +32,13 @@ func TestCopyOfAnOpenOutboxOmitsAcknowledgedRecords(t *testing.T) {
 	original, backup := t.TempDir(), t.TempDir()
 	o, _ := open(original)
 	for i := range uint64(3) {
-		if err := o.Persist([]rfc46.Send{{Message: rfc46.Message{Kind: rfc46.Record, Sequence: i}, Content: []byte{byte(i)}}}); err != nil {
+		if err := o.append([]rfc46.Send{{Message: rfc46.Message{Kind: rfc46.Record, Sequence: i}, Content: []byte{byte(i)}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	o.DeleteAcked(2)
+	o.deleteAcked(2)
 	now = now.Add(time.Second)
-	o.DeleteAcked(2)
+	o.deleteAcked(2)
 	if err := os.CopyFS(backup, os.DirFS(original)); err != nil {
 		t.Fatal(err)
 	}

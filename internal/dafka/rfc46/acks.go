@@ -21,11 +21,11 @@ type storeAck struct {
 const maxStores = 256
 
 func (p *Producer) ack(m *Message, from string) {
-	if len(p.restarts) > 0 && m.Sequence >= p.Next() {
-		p.rolledBack = true
+	if len(p.restarts) > 0 && m.Sequence >= p.published() {
+		p.abandoned = ErrRolledBack
 		return
 	}
-	store, end := from, min(m.Sequence+1, p.Next())
+	store, end := from, min(m.Sequence+1, p.published())
 	if m.Detail != nil {
 		store = m.Detail.Store
 	}
@@ -102,13 +102,13 @@ func (p *Producer) checkRestart(m *Message) {
 		a.checked = restart.Sequence + 1
 		p.applyAck(a)
 	case m.Age.duration() > since+clockError(since): // Otherwise the request was delayed, and proves nothing.
-		p.rolledBack = true
+		p.abandoned = ErrRolledBack
 	}
 }
 
-// RolledBack reports that a store has other records under this producer's sequence numbers. The producer then accepts
-// no acknowledgement. Its buffered records must be published under a new address.
-func (p *Producer) RolledBack() bool { return p.rolledBack }
+// Abandoned returns the reason why the producer cannot continue its partition, or nil. It then accepts no acknowledgement.
+// Its buffered records must be published under a new address.
+func (p *Producer) Abandoned() error { return p.abandoned }
 
 // StoreLeft discards the acknowledgements of a node that left, so that its store does not count twice if it returns under
 // another address.

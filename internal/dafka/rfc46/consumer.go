@@ -37,7 +37,8 @@ type ConsumerOptions struct {
 	// SkipTimeout is how long to wait for another source of a record that a store reports as deleted by retention
 	// (default 5 s). The record is then skipped and the application is notified.
 	SkipTimeout time.Duration
-	// GapTimeout is the same for a record that a store has missed or lost (default: SkipTimeout).
+	// GapTimeout is the same for a record that a store has missed or lost (default: SkipTimeout). After it, the consumer
+	// still waits for stores that do not respond.
 	GapTimeout time.Duration
 	// DiscoveryTime is how long the stores may take to connect to a new consumer.
 	DiscoveryTime time.Duration
@@ -69,6 +70,7 @@ type ConsumerEffects struct {
 	Sends      []Send
 	Deliveries []Delivery
 	Skips      []Skip
+	Stalls     []Stall
 	Forgotten  []Partition // Their positions need no longer be stored.
 }
 
@@ -116,6 +118,7 @@ func NewConsumer(o ConsumerOptions) *Consumer {
 	o.MaxPartitions = orDefault(o.MaxPartitions, maxPartitions) + len(o.Positions)
 	c := &Consumer{opts: o, known: map[Partition]*trackedPartition{}, subscribedAt: map[string]time.Time{}}
 	c.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 5*time.Second), o.GapTimeout, o.Chunk)
+	c.awaitsStores = true
 	for _, p := range slices.SortedFunc(maps.Keys(o.Positions), Partition.Compare) {
 		c.track(p, o.Positions[p])
 	}
@@ -196,10 +199,17 @@ func (c *Consumer) sendHello(reader []byte) {
 // Handle processes a received message. from is the address of the node that sent it, as announced in the beacon for
 // that connection's endpoint, or "" if unknown. content is the record's payload, if the message has one.
 func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string) {
+	if m.Detail != nil {
+		c.members = c.members.Merge(m.Detail.Members...)
+	}
 	switch m.Kind {
 	case Record:
 		c.record(now, m, content)
-	case DirectRecord, DirectHead, Position, StoreHello:
+	case GetEnd:
+		if f := c.known[Partition{Subject: string(m.Topic), Address: string(m.Address)}]; f != nil {
+			c.sends = append(c.sends, endOf(f.Partition, f.address, 0, f.next, &Detail{Members: c.members}))
+		}
+	case DirectRecord, DirectHead, Position, End, StoreHello:
 		if string(m.Topic) != c.opts.Address {
 			return
 		}
@@ -210,6 +220,10 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 			c.directHead(now, m, from)
 		case Position:
 			c.position(now, m)
+		case End:
+			if f := c.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]; f != nil {
+				c.noteEnd(&f.cursor, m)
+			}
 		default:
 			c.sendHello(m.Address)
 		}
@@ -254,7 +268,7 @@ func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 	isStore := !m.isFromProducer(from)
 	c.hasResponse = c.hasResponse || isStore
 	if h := m.Holding(); isStore || h.Start <= f.next || m.Detail != nil && m.Detail.Unstored {
-		c.noteHolding(now, &f.cursor, &h, h.Start)
+		c.noteHolding(now, &f.cursor, m, h.Start)
 	}
 }
 
@@ -343,7 +357,7 @@ func (c *Consumer) Deadline() time.Time { return earlier(c.deadline(), c.headReq
 // Drain returns the pending effects. They are valid until the next method call.
 func (c *Consumer) Drain() ConsumerEffects {
 	out := c.out
-	out.Sends = c.sends
+	out.Sends, out.Stalls, c.stalls = c.sends, c.stalls, nil
 	c.out = ConsumerEffects{Deliveries: out.Deliveries[:0], Skips: out.Skips[:0]}
 	c.sends = c.sends[:0]
 	return out

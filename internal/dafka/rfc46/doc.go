@@ -36,4 +36,5 @@
 //     contents.
 //   - Heads and ACKs say which records a store lacks ([Holding]), and stores fill these gaps from each other.
 //   - Records and heads have an [Age], from which a consumer knows what was published after it subscribed.
+//   - Nodes know the [Members] of the mesh, so they can tell a store that is down from lost records.
 package rfc46

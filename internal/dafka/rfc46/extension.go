@@ -21,6 +21,8 @@ type Detail struct {
 	Unstored bool
 	// Unverified says that a store has not read all its records since it started, so it may have unknown gaps.
 	Unverified bool
+	// Members are the stores that the sender knows. A store's head has them only with Gaps.
+	Members Members
 }
 
 const (
@@ -51,26 +53,29 @@ func (m *Message) appendExtension(dst []byte) []byte {
 	if d.Unverified {
 		flags |= flagUnverified
 	}
-	dst = append(append(dst, byte(len(d.Store))), d.Store...)
+	dst = appendName(dst, d.Store)
 	for _, n := range [...]uint64{flags, d.Start, uint64(d.ReleasedAge), uint64(len(d.Gaps))} {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	for _, gap := range d.Gaps {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, gap.From), gap.To)
 	}
+	if len(d.Members) > 0 {
+		dst = d.Members.appendTo(dst)
+	}
 	return dst
 }
 
+func appendName(dst []byte, name string) []byte { return append(append(dst, byte(len(name))), name...) }
+
 // parseExtension parses the bytes after the tag.
 func (m *Message) parseExtension(b []byte) error {
-	v := varints{rest: b}
+	v := fields{rest: b}
 	if m.Age = Age(v.next(0, uint64(maxAge))); v.err != nil || len(v.rest) == 0 {
 		return v.err
 	}
-	var store []byte
-	store, v.rest, v.err = cutName(v.rest)
-	flags := v.next(0, MaxSequence)
-	d := &Detail{Store: string(store), Unstored: flags&flagUnstored != 0, Unverified: flags&flagUnverified != 0}
+	store, flags := v.name(), v.next(0, MaxSequence)
+	d := &Detail{Store: store, Unstored: flags&flagUnstored != 0, Unverified: flags&flagUnverified != 0}
 	d.Start = v.next(0, m.Sequence+1)
 	d.ReleasedAge = Age(v.next(0, uint64(maxAge)))
 	for n, least := v.next(0, maxGaps), d.Start; n > 0 && v.err == nil; n-- {
@@ -78,17 +83,20 @@ func (m *Message) parseExtension(b []byte) error {
 		to := v.next(from+1, m.Sequence+1)
 		d.Gaps, least = append(d.Gaps, Range{from, to}), to+1
 	}
+	if len(v.rest) > 0 {
+		d.Members = parseMembers(&v)
+	}
 	m.Detail = d
 	return v.err
 }
 
-// varints reads numbers until the first error.
-type varints struct {
+// fields reads numbers and names until the first error.
+type fields struct {
 	rest []byte
 	err  error
 }
 
-func (v *varints) next(least, most uint64) uint64 {
+func (v *fields) next(least, most uint64) uint64 {
 	switch n, size := binary.Uvarint(v.rest); {
 	case v.err != nil:
 	case size <= 0:
@@ -100,4 +108,12 @@ func (v *varints) next(least, most uint64) uint64 {
 		return n
 	}
 	return 0
+}
+
+func (v *fields) name() string {
+	var name []byte
+	if v.err == nil {
+		name, v.rest, v.err = cutName(v.rest)
+	}
+	return string(name)
 }

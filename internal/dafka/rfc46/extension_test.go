@@ -10,9 +10,10 @@ import (
 
 // An extension survives a round trip, and leaves the bytes that other nodes read as they are.
 func FuzzExtension(f *testing.F) {
-	for _, kind := range []Kind{Record, Ack, Head, DirectHead, Seek, Position} {
+	for _, kind := range []Kind{Record, Ack, Head, DirectHead, Seek, Position, End} {
 		m := aged(record(kind, "C", "P", "t", 99), time.Hour)
 		m.Detail = &Detail{Store: "S", Start: 3, Gaps: Ranges{{3, 5}, {70, 100}}, ReleasedAge: 9, Unstored: true, Unverified: true}
+		m.Detail.Members = Members{{"A", "host:/store", 0}, {"B", "", 301}}
 		frame := Append(nil, m)
 		var got Message
 		if err := got.Parse(frame); err != nil || got.Age != m.Age || !cmp.Equal(got.Detail, m.Detail) {

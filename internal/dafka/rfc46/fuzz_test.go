@@ -34,7 +34,7 @@ func (c *choices) sequence() uint64 {
 // message returns an arbitrary well-formed message.
 func (c *choices) message() *Message {
 	m := &Message{
-		Kind:  []Kind{Record, DirectRecord, Fetch, Ack, Head, DirectHead, GetHeads, ConsumerHello, StoreHello, Seek, Position}[c.of(11)],
+		Kind:  []Kind{Record, DirectRecord, Fetch, Ack, Head, DirectHead, GetHeads, ConsumerHello, StoreHello, Seek, Position, GetEnd, End, Stores}[c.of(14)],
 		Topic: c.name(), Address: c.name(), Subject: c.name(), Sequence: c.sequence(),
 		Count: []uint32{0, 1, 5, 1<<32 - 1}[c.of(4)],
 	}
@@ -44,6 +44,7 @@ func (c *choices) message() *Message {
 	if c.of(2) == 0 {
 		m.Age = []Age{JustNow, 5000, maxAge}[c.of(3)]
 		m.Detail = &Detail{Store: []string{"", "S"}[c.of(2)], Start: min(c.sequence(), m.Sequence+1)}
+		m.Detail.Members = Members{{string(c.name()), string(c.name()), uint32(c.sequence())}}[:c.of(2)]
 		m.Detail.Gaps = Span(c.sequence(), c.sequence()).Within(Span(m.Detail.Start, m.Sequence+1))
 	}
 	m.Topics = MakeTopics([]string{"", "t", "u"}[:c.of(4)]...)

@@ -93,12 +93,12 @@ func (h *Holding) next(sequence uint64) uint64 {
 }
 
 // detail returns the description of h for a message. With too many gaps, it claims fewer records than the store has.
-func (h *Holding) detail(store string) *Detail {
+func (h *Holding) detail(store string, members Members) *Detail {
 	gaps := h.Gaps
 	if len(gaps) > maxGaps {
 		gaps = gaps.Union(Span(gaps[maxGaps-1].From, gaps[len(gaps)-1].To))
 	}
-	return &Detail{Store: store, Start: h.Start, Gaps: gaps}
+	return &Detail{Store: store, Start: h.Start, Gaps: gaps, Members: members}
 }
 
 // Holding returns what the sender of a head claims to have, without the time.

@@ -31,6 +31,9 @@ const (
 	Seek     Kind = 'S' // C or P → P and all R: which records have at least this age?
 	Position Kind = 'P' // The response to a Seek.
 	HeadsEnd Kind = 'T' // From a store's reader, after the last response to a request for heads.
+	GetEnd   Kind = 'Q' // P → all R and C: where does my partition end for you?
+	End      Kind = 'N' // The response to a GetEnd, or to a Fetch from a store's end on.
+	Stores   Kind = 'R' // To all W: the mesh's stores have changed.
 )
 
 // HasContent reports whether a second frame with a record's content follows.
@@ -71,6 +74,9 @@ var (
 //	Seek           producer          requester  subject  any number
 //	Position       requester         producer   subject  end of the old First: the Seek's number
 //	HeadsEnd       requester         reader                             Count of heads
+//	GetEnd         subject           producer
+//	End            requester         producer   subject  the Fetch's    First: the end
+//	Stores
 //
 // The slices of a message that was parsed are parts of its frame.
 type Message struct {
@@ -99,13 +105,15 @@ func (k Kind) shape() shape {
 		return shape{known: true, address: true, subject: true, sequence: true}
 	case HeadsEnd:
 		return shape{known: true, address: true, count: true}
-	case DirectHead, Position:
+	case DirectHead, Position, End:
 		return shape{known: true, address: true, subject: true, sequence: true, first: true}
 	case Fetch:
 		return shape{known: true, address: true, subject: true, sequence: true, count: true}
 	case Ack:
 		return shape{known: true, subject: true, sequence: true}
-	case GetHeads, StoreHello:
+	case Stores:
+		return shape{known: true}
+	case GetHeads, StoreHello, GetEnd:
 		return shape{known: true, address: true}
 	case ConsumerHello:
 		return shape{known: true, address: true, topics: true}

@@ -48,12 +48,7 @@ type cursor struct {
 	nextCheck time.Time // Time of the next check.
 	heapIndex int       // Index in fetcher.heap.
 
-	// gone, if nonzero, is the lowest start offset reported by peers that no longer have the next record. goneSince
-	// and goneAt are the times of the first and the latest report.
-	gone              uint64
-	goneSince, goneAt time.Time
-	// goneTimeout is how long to wait for another source, from goneSince.
-	goneTimeout time.Duration
+	gap gap // What peers have said of the next record, if they lack it.
 
 	seek    *seek // Not nil while a consumer searches for its start.
 	bounded bool  // The records from end on are not wanted.
@@ -80,11 +75,16 @@ type fetcher struct {
 	skipTimeout time.Duration
 	// gapTimeout is the same for a record that was reported as missing, which a store that is down may have.
 	gapTimeout time.Duration
-	chunk      uint64
-	paused     bool // No requests are sent.
+	members    Members
+	// awaitsStores is set if the node cannot fill a gap later, so that it must not pass one while a store is down.
+	awaitsStores bool
+	ownStore     string // The node's own store, if any, which does not respond to it.
+	chunk        uint64
+	paused       bool // No requests are sent.
 
-	heap  []*cursor // The cursors with a fetch in flight, as a min-heap by nextCheck.
-	sends []Send
+	heap   []*cursor // The cursors with a fetch in flight, as a min-heap by nextCheck.
+	sends  []Send
+	stalls []Stall
 }
 
 // chunkSize is the maximum number of records per fetch, as in the C implementation. A fetch ends at a multiple of
@@ -152,7 +152,8 @@ func (f *fetcher) fetch(now time.Time, c *cursor) {
 	wait := min(f.retry<<min(c.tries, 16), f.maxRetry)
 	fresh := c.fetchEnd == 0
 	c.fetchFrom, c.fetchEnd, c.tries, c.sent, c.nextCheck = c.next, c.next+count, c.tries+1, now, now.Add(wait)
-	if until := c.goneSince.Add(c.goneTimeout); c.gone > c.next && until.After(now) && until.Before(c.nextCheck) {
+	c.gap.lackedBy = nil
+	if until := c.gap.until; c.gap.end > c.next && until.After(now) && until.Before(c.nextCheck) {
 		c.nextCheck = until
 	}
 	if fresh {
@@ -181,7 +182,7 @@ func (f *fetcher) advance(now time.Time, c *cursor) {
 
 // proceed ends c's fetch if c has caught up, or fetches the next chunk if the current one is complete.
 func (f *fetcher) proceed(now time.Time, c *cursor) {
-	c.gone = 0
+	c.gap.end = 0
 	switch {
 	case c.next >= c.end:
 		f.stopFetch(c)
@@ -203,7 +204,7 @@ func (f *fetcher) stopFetch(c *cursor) {
 	if c.fetchEnd == 0 {
 		return
 	}
-	c.fetchEnd, c.tries, c.gone = 0, 0, 0
+	c.fetchEnd, c.tries, c.gap.end = 0, 0, 0
 	last := len(f.heap) - 1
 	at := c.heapIndex
 	f.heap[at] = f.heap[last]
@@ -243,26 +244,6 @@ const resendDelay = 10 * time.Millisecond
 // suffice.
 const maxResentFetches = 1024
 
-// noteHolding takes note of whether a peer has c's next record. The records before expired are known to be deleted on
-// purpose.
-func (f *fetcher) noteHolding(now time.Time, c *cursor, h *Holding, expired uint64) {
-	first, timeout := h.next(c.next), f.gapTimeout
-	if expired > c.next {
-		first, timeout = min(first, expired), f.skipTimeout
-	}
-	switch {
-	case c.fetchEnd == 0 || c.seek != nil: // No fetch is in flight, so this is no response.
-	case first == c.next:
-		f.resetBackoff(c)
-	default:
-		if c.gone == 0 {
-			c.gone, c.goneSince, c.goneTimeout = first, now, timeout
-		}
-		c.gone, c.goneAt, c.goneTimeout = min(c.gone, first), now, min(c.goneTimeout, timeout)
-		f.rescheduleEarlier(c, c.goneSince.Add(c.goneTimeout))
-	}
-}
-
 func (f *fetcher) rescheduleEarlier(c *cursor, due time.Time) {
 	if due.Before(c.nextCheck) {
 		c.nextCheck = due
@@ -279,27 +260,19 @@ func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 		case c.next > c.fetchFrom: // Slow, but making progress.
 			c.fetchFrom, c.tries, c.nextCheck = c.next, 1, now.Add(f.retry)
 			f.fix(0)
-		case f.shouldSkip(now, c):
-			skip(c, c.gone)
-			f.moveTo(now, c, c.gone)
+		case c.isGapOverdue(now):
+			f.passOrAwait(now, c, skip)
 		case c.seek != nil && c.tries >= c.seek.tries:
 			to := c.seek.fallback
 			c.seek = nil
 			f.moveTo(now, c, to)
-		case c.tries >= maxTries && c.goneAt.Before(c.sent):
+		case c.tries >= maxTries && c.gap.reportedAt.Before(c.sent):
 			c.end = c.next
 			f.stopFetch(c)
 		default:
 			f.fetch(now, c)
 		}
 	}
-}
-
-// shouldSkip reports whether to give up on c.next. The record must have been unavailable for the whole skip timeout,
-// and the latest fetch must also have been answered with a report of its deletion. One early report is not enough,
-// because its sender may have been misidentified or may have left.
-func (f *fetcher) shouldSkip(now time.Time, c *cursor) bool {
-	return c.gone > c.next && !now.Before(c.goneSince.Add(c.goneTimeout)) && !c.goneAt.Before(c.sent)
 }
 
 // deadline returns when tick must next be called, or zero.

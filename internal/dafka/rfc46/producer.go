@@ -18,6 +18,12 @@ var (
 	ErrTerminated = errors.New("rfc46: producer is terminated")
 )
 
+// Results of [Producer.Abandoned].
+var (
+	ErrRolledBack  = errors.New("another node has later records, so the directory was rolled back")
+	ErrUnconfirmed = errors.New("the stores that respond cannot rule out that the directory was rolled back")
+)
+
 // NoAcks is the MinAcks value for a producer that does not wait for any store. Such a producer keeps its newest
 // records to serve fetches.
 const NoAcks = -1
@@ -38,6 +44,8 @@ type ProducerOptions struct {
 	MaxRecords, MaxBytes int
 	// MaxRequesters limits concurrent fetch requests (default 1024).
 	MaxRequesters int
+	// ConfirmTimeout is how long an unconfirmed producer waits for further stores (default 8 s).
+	ConfirmTimeout time.Duration
 	// Resume is the saved state of an earlier incarnation with the same address.
 	Resume *ProducerState
 }
@@ -51,6 +59,9 @@ type ProducerState struct {
 	Time time.Time
 	// Restarts are the starts of the incarnations since record First, including this one.
 	Restarts []Mark
+	// Unconfirmed, if nonzero, is the first record to withhold, because the state may have been rolled back.
+	Unconfirmed uint64
+	Members     Members
 }
 
 // Producer publishes records on one topic, buffers them until stores acknowledge them, and serves fetches.
@@ -63,18 +74,20 @@ type ProducerState struct {
 //
 // Outgoing messages accumulate until [Producer.Drain].
 type Producer struct {
-	opts       ProducerOptions
-	topic      []byte
-	address    []byte
-	unacked    ring
-	acks       []*storeAck
-	restarts   []Mark // The restarts that acknowledgements have not passed yet.
-	rolledBack bool
-	dated      uint64 // The records before this one are in timeline.
-	timeline   Timeline
-	now        time.Time // The time of the last Tick or Handle.
-	headAt     time.Time
-	lastHeadAt time.Time // Time of the last HEAD, or of the first record.
+	opts        ProducerOptions
+	topic       []byte
+	address     []byte
+	unacked     ring
+	acks        []*storeAck
+	restarts    []Mark // The restarts that acknowledgements have not passed yet.
+	members     Members
+	unconfirmed *confirmation
+	abandoned   error
+	dated       uint64 // The records before this one are in timeline.
+	timeline    Timeline
+	now         time.Time // The time of the last Tick or Handle.
+	headAt      time.Time
+	lastHeadAt  time.Time // Time of the last HEAD, or of the first record.
 	// headPending is set if a new subscriber is waiting for the HEAD at headAt.
 	headPending bool
 	ending      bool
@@ -88,6 +101,7 @@ func NewProducer(now time.Time, o ProducerOptions) *Producer {
 		o.HeadInterval = time.Second
 	}
 	o.MinAcks = max(orDefault(o.MinAcks, 1), NoAcks)
+	o.ConfirmTimeout = orDuration(o.ConfirmTimeout, 8*time.Second)
 	o.MaxRecords = orDefault(o.MaxRecords, 1_000_000)
 	o.MaxBytes = orDefault(o.MaxBytes, 256<<20)
 	p := &Producer{opts: o, topic: []byte(o.Topic), address: []byte(o.Address), fetches: newFetchQueue(orDefault(o.MaxRequesters, 1024))}
@@ -103,6 +117,10 @@ func (p *Producer) resume(now time.Time) {
 		p.unacked.push(content)
 	}
 	p.restarts = slices.Clone(p.opts.Resume.Restarts)
+	p.members = p.members.Merge(p.opts.Resume.Members...)
+	if from := p.opts.Resume.Unconfirmed; from > 0 && p.opts.MinAcks != NoAcks {
+		p.unconfirmed = &confirmation{from: from}
+	}
 	p.dated = p.Next()
 	p.timeline.Add(p.dated, earlier(now, p.opts.Resume.Time))
 	p.opts.Resume = nil
@@ -149,14 +167,21 @@ func (p *Producer) record(kind Kind, topic []byte, sequence uint64, age Age) Sen
 // Handle processes a received message. from is the address of the node that sent it, as announced in the beacon for
 // that connection's endpoint, or "" if unknown.
 func (p *Producer) Handle(now time.Time, m *Message, from string) {
+	if m.Detail != nil {
+		p.members = p.members.Merge(m.Detail.Members...)
+	}
 	switch p.setTime(now); {
-	case string(m.Topic) != p.opts.Address || string(m.Subject) != p.opts.Topic || p.rolledBack:
+	case string(m.Topic) != p.opts.Address || string(m.Subject) != p.opts.Topic || p.abandoned != nil:
 	case m.Kind == Ack:
 		p.ack(m, from)
 	case m.Kind == Fetch:
 		p.fetch(m)
 	case m.Kind == Seek:
-		p.sends = append(p.sends, position(now, new(cloneSeek(m)), p.timeline.Before(now.Add(-m.Age.duration())), ""))
+		found := p.timeline.Before(now.Add(-m.Age.duration()))
+		found.Sequence = min(found.Sequence, p.published())
+		p.sends = append(p.sends, position(now, new(cloneSeek(m)), found, ""))
+	case m.Kind == End && m.Detail != nil:
+		p.noteEnd(m)
 	case m.Kind == Position && m.Detail != nil:
 		p.checkRestart(m)
 	}
@@ -171,7 +196,7 @@ func (p *Producer) fetch(m *Message) {
 		head := p.head(DirectHead, slices.Clone(m.Address))
 		head.First = p.unacked.first
 		p.sends = append(p.sends, head)
-	case m.Sequence < p.unacked.end() && m.Count > 0:
+	case m.Sequence < p.published() && m.Count > 0:
 		p.fetches.add(m.Address, 0, m.Sequence, m.Sequence+uint64(m.Count))
 	}
 }
@@ -189,7 +214,7 @@ func (p *Producer) Serve(limit int) bool {
 			p.fetches.drop(q)
 			continue
 		}
-		end := min(q.end, p.unacked.end(), q.next+uint64(min(limit, turn)))
+		end := min(q.end, p.published(), q.next+uint64(min(limit, turn)))
 		for ; q.next < end; q.next++ {
 			p.sends = append(p.sends, p.record(DirectRecord, q.requester, q.next, p.ageOf(q.next)))
 			limit--
@@ -222,18 +247,18 @@ func (p *Producer) Unserved(sends []Send) {
 // finishIfServed removes a request if it is fully served. It sends a head if more records exist, because a C consumer
 // would not fetch them otherwise.
 func (p *Producer) finishIfServed(q *fetchRequest) {
-	if q.next < q.end && q.next < p.unacked.end() {
+	if q.next < q.end && q.next < p.published() {
 		return
 	}
 	p.fetches.drop(q)
-	if q.next < p.unacked.end() {
+	if q.next < p.published() {
 		p.sends = append(p.sends, p.head(DirectHead, q.requester))
 	}
 }
 
 func (p *Producer) head(kind Kind, topic []byte) Send {
-	last := p.Next() - 1
-	d := &Detail{Start: p.First(), Unstored: p.opts.MinAcks == NoAcks}
+	last := p.published() - 1
+	d := &Detail{Start: p.First(), Unstored: p.opts.MinAcks == NoAcks, Members: p.members}
 	if d.Start > 0 {
 		d.ReleasedAge = p.ageOf(d.Start - 1)
 	}
@@ -252,9 +277,14 @@ func (p *Producer) setTime(now time.Time) {
 
 // Tick sends a HEAD if one is due. The driver also calls it soon after Publish.
 func (p *Producer) Tick(now time.Time) {
-	p.setTime(now)
+	if p.setTime(now); p.unconfirmed != nil {
+		p.confirm()
+	}
 	if p.headAt.IsZero() || now.Before(p.headAt) {
 		return
+	}
+	if p.unconfirmed != nil {
+		p.sends = append(p.sends, Send{Message: Message{Kind: GetEnd, Topic: p.topic, Address: p.address}})
 	}
 	p.sends = append(p.sends, p.head(Head, p.topic))
 	p.lastHeadAt, p.headAt, p.headPending = now, now.Add(p.opts.HeadInterval), false
@@ -268,7 +298,10 @@ const newSubscriberHeadDelay = 100 * time.Millisecond
 // earlier records, so the next HEAD is rescheduled to follow shortly. Subscribers that arrive close together share
 // one HEAD.
 func (p *Producer) Subscribed(now time.Time, prefix []byte) {
-	if p.headAt.IsZero() || len(prefix) == 0 || Kind(prefix[0]) != Head || !bytes.HasPrefix(p.topic, prefix[1:]) {
+	if c := p.unconfirmed; c != nil && c.heardAt.IsZero() && string(prefix) == string(Fetch) {
+		c.heardAt = now
+	}
+	if p.headAt.IsZero() || len(prefix) == 0 || Kind(prefix[0]) != Head && (Kind(prefix[0]) != GetEnd || p.unconfirmed == nil) || !bytes.HasPrefix(p.topic, prefix[1:]) {
 		return
 	}
 	at := now.Add(min(newSubscriberHeadDelay, p.opts.HeadInterval))
@@ -281,7 +314,7 @@ func (p *Producer) Subscribed(now time.Time, prefix []byte) {
 func (p *Producer) HeadPending() bool { return p.headPending }
 
 // Deadline returns when Tick must next be called, or zero.
-func (p *Producer) Deadline() time.Time { return p.headAt }
+func (p *Producer) Deadline() time.Time { return earlier(p.headAt, p.confirmAt()) }
 
 // Drain returns the messages to publish, in order. They are valid until the next method call.
 func (p *Producer) Drain() []Send {

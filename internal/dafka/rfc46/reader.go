@@ -14,6 +14,8 @@ type ReaderOptions struct {
 	Writer string
 	// Store is the value of [Detail.Store] (default: Writer).
 	Store string
+	// IsEnd, if set, reports whether the store has no record from end on. Another node of a cluster may have more.
+	IsEnd func(p Partition, end uint64) bool
 	// MaxRequesters limits pending fetches and, separately, pending head requests (default 4096). Further requests are
 	// dropped, and the requester retries.
 	MaxRequesters int
@@ -51,6 +53,7 @@ type Reader struct {
 	free       []int // Unused indexes of parts.
 	now        time.Time
 	unverified bool
+	members    Members
 	lookups    []Lookup
 	known      map[Partition]int
 	fetches    fetchQueue
@@ -104,7 +107,7 @@ func (r *Reader) SetHolding(p Partition, h Holding) {
 	}
 }
 
-// Hide makes the reader respond only to SEEKs for a partition, which its producer needs, until it forgets the partition.
+// Hide makes the reader serve no heads and records of a partition, but only what its producer needs, until it forgets the partition.
 func (r *Reader) Hide(p Partition) {
 	if slot, known := r.known[p]; known {
 		r.parts[slot].hidden = true
@@ -126,6 +129,9 @@ func (r *Reader) SetTime(now time.Time) { r.now = now }
 
 // SetUnverified sets [Detail.Unverified] for later messages.
 func (r *Reader) SetUnverified(unverified bool) { r.unverified = unverified }
+
+// SetMembers sets [Detail.Members] for later messages.
+func (r *Reader) SetMembers(members Members) { r.members = members }
 
 // Lookup is a SEEK. The driver finds the last record that it knows to have arrived before a time.
 type Lookup struct {
@@ -171,6 +177,8 @@ func (r *Reader) Handle(m *Message) {
 		r.fetch(m)
 	case Seek:
 		r.queueLookup(m)
+	case GetEnd:
+		r.sendEnd(Partition{Subject: string(m.Topic), Address: string(m.Address)}, m)
 	case GetHeads:
 		r.queueHeadRequest(m.Address, MakeTopics(string(m.Topic)))
 	case ConsumerHello:
@@ -197,26 +205,46 @@ func (r *Reader) queueHeadRequest(requester []byte, topics Topics) {
 // fetch queues a fetch request. Unlike the C implementation, the reader does not return one record more than
 // requested.
 func (r *Reader) fetch(m *Message) {
-	number, found := r.known[Partition{Subject: string(m.Subject), Address: string(m.Topic)}]
-	if !found || r.parts[number].hidden {
+	p := Partition{Subject: string(m.Subject), Address: string(m.Topic)}
+	number, found := r.known[p]
+	if !found || r.parts[number].hidden || m.Sequence >= r.parts[number].End {
+		r.sendEnd(p, m)
 		return
 	}
 	switch h := &r.parts[number]; {
 	case h.next(m.Sequence) > m.Sequence:
 		r.head(slices.Clone(m.Address), h, m.Sequence)
-	case m.Sequence < h.End && m.Count > 0:
+	case m.Count > 0:
 		r.fetches.add(m.Address, number, m.Sequence, m.Sequence+uint64(m.Count))
 	}
+}
+
+// sendEnd tells a requester where the store's records of a partition end.
+func (r *Reader) sendEnd(p Partition, request *Message) {
+	var end uint64
+	if slot, found := r.known[p]; found {
+		end = r.parts[slot].End
+	}
+	if p.Address != "" && (r.opts.IsEnd == nil || r.opts.IsEnd(p, end)) {
+		r.sends = append(r.sends, endOf(p, slices.Clone(request.Address), request.Sequence, end, &Detail{Store: r.opts.Store, Members: r.members}))
+	}
+}
+
+func endOf(p Partition, requester []byte, fetched, end uint64, d *Detail) Send {
+	return Send{Message: Message{Kind: End, Topic: requester, Address: []byte(p.Address), Subject: []byte(p.Subject), Sequence: fetched, First: end, Detail: d}}
 }
 
 // head describes a partition to a requester that wants the records from a sequence number on.
 func (r *Reader) head(requester []byte, h *readerPartition, from uint64) {
 	m := Message{
 		Kind: DirectHead, Topic: requester, Address: h.address, Subject: h.subject, Sequence: h.End - 1,
-		Age: AgeOf(h.Time, r.now), Detail: h.detail(r.opts.Store),
+		Age: AgeOf(h.Time, r.now), Detail: h.detail(r.opts.Store, nil),
 	}
 	if m.First = h.Start; h.next(from) > from {
 		m.First = h.next(from)
+	}
+	if len(h.Gaps) > 0 {
+		m.Detail.Members = r.members
 	}
 	r.sends = append(r.sends, Send{Message: m})
 }
@@ -304,7 +332,8 @@ func (r *Reader) ServeHeads(limit int) bool {
 		}
 		if q.next >= len(r.parts) {
 			r.sends = append(r.sends, Send{Message: Message{
-				Kind: HeadsEnd, Topic: q.requester, Address: r.self, Count: q.sent, Detail: &Detail{Store: r.opts.Store, Unverified: q.unverified},
+				Kind: HeadsEnd, Topic: q.requester, Address: r.self, Count: q.sent,
+				Detail: &Detail{Store: r.opts.Store, Unverified: q.unverified, Members: r.members},
 			}})
 			r.headBytes -= len(q.topics)
 			r.heads = slices.Delete(r.heads, 0, 1)

@@ -261,7 +261,7 @@ func TestReaderServesRequestedRecords(t *testing.T) {
 	r.SetHolding(Partition{"id", "P"}, Holding{Start: 0, End: 5})
 	r.SetHolding(Partition{"idle", "P"}, Holding{Start: 3, End: 5})
 	r.SetHolding(Partition{"x", "Q"}, Holding{End: 5, Gaps: Span(0, 3)})
-	r.expectEffects(1)
+	r.expectEffects(1, "N C from P id 0")
 
 	// Exactly the requested records, and a head if there are more.
 	r.Handle(fetch("P", "C", "id", 3, 2))
@@ -274,7 +274,7 @@ func TestReaderServesRequestedRecords(t *testing.T) {
 	r.Handle(fetch("P", "C", "id", 4, 0))
 	r.Handle(fetch("P", "W", "id", 4, 1))
 	r.Handle(fetch("Q", "C", "id", 4, 1))
-	r.expectEffects(100)
+	r.expectEffects(100, "N C from P id 5 none before 5", "N C from Q id 4")
 
 	// Records that retention deleted are reported, and so are those that this store has missed.
 	r.Handle(fetch("P", "C", "idle", 0, 1))

@@ -8,12 +8,12 @@ func (k Kind) Prefix(topic string) []byte { return append([]byte{byte(k)}, topic
 
 // ProducerPrefixes returns a producer's subscriptions.
 func ProducerPrefixes(self string) [][]byte {
-	return [][]byte{Ack.Prefix(self), Fetch.Prefix(self), Seek.Prefix(self), Position.Prefix(self)}
+	return [][]byte{Ack.Prefix(self), Fetch.Prefix(self), Seek.Prefix(self), Position.Prefix(self), End.Prefix(self)}
 }
 
 // ConsumerPrefixes returns the subscriptions that every consumer needs, regardless of its topics.
 func ConsumerPrefixes(self string) [][]byte {
-	return [][]byte{DirectRecord.Prefix(self), DirectHead.Prefix(self), Position.Prefix(self), StoreHello.Prefix(self)}
+	return [][]byte{DirectRecord.Prefix(self), DirectHead.Prefix(self), Position.Prefix(self), End.Prefix(self), GetEnd.Prefix(""), StoreHello.Prefix(self)}
 }
 
 // TopicPrefixes returns the subscriptions that a consumer needs for one topic.
@@ -21,10 +21,10 @@ func TopicPrefixes(topic string) [][]byte {
 	return [][]byte{Record.Prefix(topic), Head.Prefix(topic)}
 }
 
-// WriterPrefixes returns the priority subscriptions of a store's writer, which match responses addressed to it. The
-// last two subscriptions are a Barnabas extension that lets the writer discover what other stores hold.
+// WriterPrefixes returns the priority subscriptions of a store's writer, which match responses addressed to it. A C
+// store has only the first. The others let the writer discover other stores and what they hold.
 func WriterPrefixes(self string) [][]byte {
-	return [][]byte{DirectRecord.Prefix(self), DirectHead.Prefix(self), StoreHello.Prefix(self)}
+	return [][]byte{DirectRecord.Prefix(self), DirectHead.Prefix(self), End.Prefix(self), HeadsEnd.Prefix(self), Stores.Prefix(""), StoreHello.Prefix(self)}
 }
 
 // PublishedPrefixes returns the writer's other subscriptions, which match everything that producers publish.
@@ -32,7 +32,7 @@ func PublishedPrefixes() [][]byte { return [][]byte{Record.Prefix(""), Head.Pref
 
 // ReaderPrefixes returns the subscriptions of a store's reader.
 func ReaderPrefixes(self string) [][]byte {
-	return [][]byte{Fetch.Prefix(""), Seek.Prefix(""), GetHeads.Prefix(""), ConsumerHello.Prefix(self)}
+	return [][]byte{Fetch.Prefix(""), Seek.Prefix(""), GetEnd.Prefix(""), GetHeads.Prefix(""), ConsumerHello.Prefix(self)}
 }
 
 // BeaconPrefixes returns a node's subscriptions at its towers.

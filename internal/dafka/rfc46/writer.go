@@ -15,6 +15,11 @@ type WriterOptions struct {
 	Reader string
 	// Store is the value of [Detail.Store] (default: Address).
 	Store string
+	// Location is the store's [Member.Location] (default: Store), and Members is what it has saved of [Writer.Members].
+	Location string
+	Members  Members
+	// AppendsOnly says that the store cannot fill a gap later, so it passes none while another store is down.
+	AppendsOnly bool
 	// Retention is the store's retention time, or 0. The writer does not copy partitions that are older.
 	Retention time.Duration
 	// Retry is the initial fetch retry backoff (default 1 s). It doubles up to MaxRetry (default 8 s).
@@ -54,9 +59,13 @@ func (r *Run) End() uint64 { return r.First + uint64(len(r.Contents)) }
 // WriterEffects holds the actions that a writer requests of its driver. Each list is ordered. The driver appends
 // the runs, syncs them if so configured, and then calls [Writer.Stored] for each.
 type WriterEffects struct {
-	Sends []Send
-	Runs  []Run
-	Skips []Skip
+	Sends  []Send
+	Runs   []Run
+	Skips  []Skip
+	Stalls []Stall
+	// Members are the stores that the writer knows. The driver saves them before it publishes Sends, and passes them to the
+	// store's reader.
+	Members Members
 	// Forgotten are partitions without records that no node names any more. The driver removes them before it appends.
 	Forgotten []Partition
 }
@@ -66,6 +75,7 @@ type WriterEffects struct {
 type Work struct {
 	Sends     []Send
 	Runs      []Run
+	Members   Members
 	Forgotten []Partition
 	contents  [][]byte
 }
@@ -73,7 +83,7 @@ type Work struct {
 // CopyFrom copies the effects.
 func (w *Work) CopyFrom(e WriterEffects) {
 	w.Sends = append(w.Sends[:0], e.Sends...)
-	w.Forgotten = e.Forgotten
+	w.Members, w.Forgotten = e.Members, e.Forgotten
 	w.Runs, w.contents = w.Runs[:0], w.contents[:0]
 	for _, r := range e.Runs {
 		begin := len(w.contents)
@@ -149,8 +159,11 @@ func NewWriter(now time.Time, o WriterOptions) *Writer {
 	o.HeadRequestInterval = orDuration(o.HeadRequestInterval, time.Minute)
 	o.MaxPartitions = orDefault(o.MaxPartitions, maxPartitions)
 	o.Store = cmp.Or(o.Store, o.Address)
+	o.Location = cmp.Or(o.Location, o.Store)
 	w := &Writer{opts: o, known: map[Partition]*writerPartition{}, headRequestAt: now}
 	w.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 2*time.Second), o.GapTimeout, o.Chunk)
+	w.awaitsStores, w.ownStore = o.AppendsOnly, o.Store
+	w.join(o.Members)
 	return w
 }
 
@@ -181,6 +194,9 @@ func (w *Writer) sendHello(reader []byte) {
 // Handle processes a received message. from is the address of the node that sent it, as announced in the beacon for
 // that connection's endpoint, or "" if unknown. content is the record's payload, if the message has one.
 func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) {
+	if m.Detail != nil {
+		w.learn(m.Detail.Members)
+	}
 	switch m.Kind {
 	case Record:
 		if p := w.find(m); p != nil {
@@ -188,7 +204,7 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 		}
 	case Head:
 		w.head(now, m)
-	case DirectRecord, DirectHead, StoreHello:
+	case DirectRecord, DirectHead, End, StoreHello:
 		if string(m.Topic) != w.opts.Address {
 			return
 		}
@@ -197,6 +213,10 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 			w.directRecord(now, m, content, from)
 		case DirectHead:
 			w.directHead(now, m, from)
+		case End:
+			if p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]; p != nil {
+				w.noteEnd(&p.cursor, m)
+			}
 		default:
 			w.sendHello(m.Address)
 		}
@@ -298,9 +318,9 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 	}
 	p.markPublished(m.Sequence)
 	w.fetchIfMissing(now, &p.cursor)
-	w.noteHolding(now, &p.cursor, &h, p.expired)
+	w.noteHolding(now, &p.cursor, m, p.expired)
 	if p.repair != nil {
-		w.noteHolding(now, p.repair, &h, p.expired)
+		w.noteHolding(now, p.repair, m, p.expired)
 	}
 	w.noteOffer(now, p, &h)
 }
@@ -462,7 +482,7 @@ func (w *Writer) Drain() WriterEffects {
 		p.ackPending = false
 		if p.held.End > 0 {
 			w.sends = append(w.sends, Send{Message: Message{
-				Kind: Ack, Topic: p.address, Subject: p.subject, Sequence: p.held.End - 1, Detail: p.held.detail(w.opts.Store),
+				Kind: Ack, Topic: p.address, Subject: p.subject, Sequence: p.held.End - 1, Detail: p.held.detail(w.opts.Store, w.members),
 			}})
 		}
 	}
@@ -471,9 +491,9 @@ func (w *Writer) Drain() WriterEffects {
 			p.run = -1
 		}
 	}
-	out := WriterEffects{Sends: w.sends, Runs: w.nonEmptyRuns(), Skips: w.skips, Forgotten: w.forgotten}
+	out := WriterEffects{Sends: w.sends, Runs: w.nonEmptyRuns(), Skips: w.skips, Stalls: w.stalls, Members: w.members, Forgotten: w.forgotten}
 	w.pendingAcks, w.sends, w.runs, w.skips = w.pendingAcks[:0], w.sends[:0], w.runs[:0], w.skips[:0]
-	w.records, w.bytes, w.forgotten = 0, 0, nil
+	w.records, w.bytes, w.stalls, w.forgotten = 0, 0, nil, nil
 	return out
 }
 

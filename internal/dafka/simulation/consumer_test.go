@@ -20,11 +20,13 @@ type consumer struct {
 	since        map[string]time.Time
 	next         map[rfc46.Partition]uint64
 	got          map[record]bool
+	// destroyed are the records that it skipped while no store had a copy. A backup may bring them back too late.
+	destroyed map[record]bool
 }
 
 func (w *simulation) addConsumer(reset rfc46.Reset, topic string) *consumer {
 	c := &consumer{w: w, clock: w.newClock(), reset: reset, topic: topic, subscribedAt: w.now, next: map[rfc46.Partition]uint64{}, got: map[record]bool{}}
-	c.since = map[string]time.Time{topic: c.clock()}
+	c.since, c.destroyed = map[string]time.Time{topic: c.clock()}, map[record]bool{}
 	w.consumers = append(w.consumers, c)
 	c.start()
 	return c
@@ -63,8 +65,14 @@ func (c *consumer) stopOrStart() {
 func (c *consumer) drain() {
 	out := c.machine.Drain()
 	c.node.publish(out.Sends)
+	c.w.events["stall"] += len(out.Stalls)
 	for _, s := range out.Skips {
 		c.w.events["skip"]++
+		for r := range c.w.storedBy {
+			if r.Partition == s.Partition && s.From <= r.sequence && r.sequence < s.To && !c.w.hasIntactCopy(r) {
+				c.destroyed[r] = true
+			}
+		}
 		if _, hasBegun := c.next[s.Partition]; hasBegun || c.reset == rfc46.Earliest {
 			c.advance(s.Partition, s.From, s.To)
 		}
@@ -92,7 +100,7 @@ func (c *consumer) advance(p rfc46.Partition, from, to uint64) {
 
 // check returns an error if a record is due to the consumer but has not arrived.
 func (c *consumer) check(r record) error {
-	if isOld := c.reset != rfc46.Earliest && c.w.publishedAt[r.content].Before(c.subscribedAt); c.wants(r) && !isOld && !c.got[r] {
+	if isOld := c.reset != rfc46.Earliest && c.w.publishedAt[r.content].Before(c.subscribedAt); c.wants(r) && !isOld && !c.got[r] && !c.destroyed[r] {
 		return fmt.Errorf("%s with policy %d lacks %v, and is at %d", c.node.address, c.reset, r, c.machine.Positions()[r.Partition])
 	}
 	return nil

@@ -31,18 +31,28 @@ type producer struct {
 	disk, backup  *vfs.Mem // Nil unless it is durable.
 	syncs         bool
 	backupAddress string
+	backupEnd     uint64
 	outbox        *outbox.Outbox
 }
 
 func (p *producer) start() {
-	w := p.w
-	o := rfc46.ProducerOptions{Topic: p.Subject, MinAcks: w.minAcks, MaxRecords: 60}
-	p.Address, p.ending, p.unacked = w.newID("P"), false, nil
+	var state *rfc46.ProducerState
+	var err error
 	if p.disk != nil {
-		o.Resume = p.resume()
+		p.outbox, state, err = outbox.Open(outbox.Options{
+			FS: p.disk, Dir: "/p", Topic: p.Subject, Sync: p.syncs, NewAddress: func() string { return p.w.newID("P") }, Now: p.clock, Log: slog.New(slog.DiscardHandler),
+		})
 	}
-	o.Address = p.Address
-	p.machine = rfc46.NewProducer(p.clock(), o)
+	p.join(state, err)
+}
+
+func (p *producer) join(state *rfc46.ProducerState, err error) {
+	w := p.w
+	w.must(err)
+	if p.Address, p.ending, p.unacked = w.newID("P"), false, nil; state != nil {
+		p.resume(state)
+	}
+	p.machine = rfc46.NewProducer(p.clock(), rfc46.ProducerOptions{Address: p.Address, Topic: p.Subject, MinAcks: w.minAcks, MaxRecords: 60, Resume: state})
 	p.node = w.newNode("p", p.Address, rfc46.ProducerPrefixes(p.Address))
 	p.node.handle = func(m *rfc46.Message, _ []byte, from string) {
 		p.machine.Handle(p.clock(), m, from)
@@ -62,18 +72,12 @@ func (p *producer) start() {
 	p.node.runTimers()
 }
 
-func (p *producer) resume() (state *rfc46.ProducerState) {
-	var err error
-	p.outbox, state, err = outbox.Open(outbox.Options{
-		FS: p.disk, Dir: "/p", Topic: p.Subject, Sync: p.syncs, NewAddress: func() string { return p.w.newID("P") }, Now: p.clock, Log: slog.New(slog.DiscardHandler),
-	})
-	p.w.must(err)
+func (p *producer) resume(state *rfc46.ProducerState) {
 	p.Address = p.outbox.Address()
 	for i, content := range state.Contents {
 		p.w.events["resume"]++
 		p.buffer(record{p.Partition, state.First + uint64(i), string(content)})
 	}
-	return state
 }
 
 func (p *producer) buffer(r record) {
@@ -116,11 +120,11 @@ func (p *producer) drain() {
 		more = p.machine.Serve(3)
 		sends := p.machine.Drain()
 		if p.disk != nil {
-			p.w.must(p.outbox.Persist(sends))
+			var err error
+			sends, err = p.outbox.Persist(outbox.StatusOf(p.machine), sends)
+			p.w.must(err)
 		}
-		if !p.machine.RolledBack() {
-			p.node.publish(sends)
-		}
+		p.node.publish(sends)
 	}
 }
 
@@ -139,12 +143,24 @@ func (p *producer) backUpOrRestore() {
 	switch w := p.w; {
 	case p.disk == nil:
 	case p.backup == nil:
-		p.backup, p.backupAddress = p.disk.KillClone(), p.Address
+		p.backup, p.backupAddress, p.backupEnd = p.disk.KillClone(), p.Address, p.machine.Next()
+	case !w.destroys && w.retention == 0 && p.Address == p.backupAddress:
+		p.rollBackVolume()
 	default:
 		p.crash()
 		p.disk, p.backup = p.backup, nil
 		p.disk.MarkAsCopy()
 		w.events["producer backup"]++
+	}
+}
+
+// rollBackVolume returns to the snapshot once a later record has been acknowledged, whichever stores are down.
+func (p *producer) rollBackVolume() {
+	if p.machine.First() > p.backupEnd {
+		p.crash()
+		p.disk, p.backup, p.w.rolledBack[p.Address] = p.backup, nil, true
+		p.disk.Remount()
+		p.w.events["volume rollback"]++
 	}
 }
 
@@ -156,20 +172,20 @@ func (p *producer) terminate() {
 	}
 }
 
-// restartIfDone starts a new producer if this one has finished or failed.
+// restartIfDone starts a new producer if this one has finished or has abandoned its partition.
 func (p *producer) restartIfDone() {
-	switch {
-	case p.machine.RolledBack():
-		if p.w.events["rollback"]++; !p.w.rolledBack[p.Address] {
-			p.w.fatalf("%s reports a rollback that did not happen", p.Address)
-		}
+	switch reason := p.machine.Abandoned(); {
+	case errors.Is(reason, rfc46.ErrRolledBack) && !p.w.rolledBack[p.Address]:
+		p.w.fatalf("%s reports a rollback that did not happen", p.Address)
+	case reason != nil:
+		p.w.events[reason.Error()]++
+		p.w.kill(p.node)
+		p.join(p.outbox.Move(p.machine))
 	case p.machine.Done():
 		p.w.events["exit"]++
-	default:
-		return
+		if p.w.kill(p.node); p.disk != nil {
+			p.w.must(p.outbox.Close(p.machine))
+		}
+		p.start()
 	}
-	if p.w.kill(p.node); p.disk != nil {
-		p.w.must(p.outbox.Close(p.machine))
-	}
-	p.start()
 }

@@ -18,8 +18,8 @@ var trace = flag.Bool("mesh.trace", false, "log all messages of TestMeshLosesNoR
 
 const (
 	headInterval = 10 * time.Second
-	// gapTimeout outlasts the faults, so that a consumer may skip only records of which no copy is left.
-	gapTimeout = 2 * time.Minute
+	// gapTimeout is shorter than many outages.
+	gapTimeout = 3 * time.Second
 )
 
 // Nodes with different clocks come and go, stall and lose messages. Their disks lose power, fill up, are damaged and are
@@ -41,8 +41,9 @@ func TestMeshLosesNoRecord(t *testing.T) {
 	}
 	t.Log(events)
 	for _, event := range []string{
-		"release", "resume", "exit", "full buffer", "producer backup", "rollback", "repair", "failed write", "damage", "power cut", "replacement",
-		"store backup", "forget", "skip", "lost", "dropped", "doubled", "broken", "disconnects", "reused",
+		"release", "resume", "exit", "full buffer", "producer backup", "volume rollback", "repair", "failed write", "damage", "power cut", "replacement",
+		"store backup", "forget", "skip", "lost", "dropped", "doubled", "broken", "disconnects", "reused", "stall",
+		rfc46.ErrRolledBack.Error(), rfc46.ErrUnconfirmed.Error(),
 	} {
 		if events[event] == 0 && !seeds.Single() {
 			t.Errorf("no seed had the event %q", event)
@@ -64,10 +65,13 @@ func newSimulation(t testing.TB, seed uint64, events map[string]int) *simulation
 	stores := 1 + w.rng.IntN(3)
 	w.minAcks = 1 + w.rng.IntN(stores)
 	for range stores {
-		s := &store{w: w, clock: w.newClock(), id: w.newID("S"), disk: newDisk()}
+		s := &store{w: w, clock: w.newClock(), id: w.newID("S"), location: w.newID("host"), disk: newDisk()}
 		w.stores = append(w.stores, s)
 		s.start()
 	}
+	w.faultsStopped = true
+	w.runQuietly(2 * time.Second) // The first stores meet.
+	w.faultsStopped = false
 	for range 1 + w.rng.IntN(3) {
 		p := &producer{w: w, clock: w.newClock()}
 		if p.Subject = pick(w, w.topics[1:]); w.rng.IntN(2) == 0 {
@@ -141,10 +145,29 @@ func (w *simulation) injectFault() {
 		w.tower = w.rng.IntN(3) > 0
 	case n < 55:
 		w.runQuietly(time.Second)
+	case n < 56:
+		w.alternateStores(s, p)
 	case n < 70:
 		w.breakConnection()
 	case len(w.nodes) > 0:
 		pick(w, w.nodes).stalled = w.rng.IntN(4) == 0
+	}
+}
+
+// alternateStores lets a producer publish to one store alone, and then to the others while that one is down.
+func (w *simulation) alternateStores(first *store, p *producer) {
+	for _, isFirstUp := range []bool{true, false} {
+		for _, s := range w.stores {
+			if s.stop(); (s == first) == isFirstUp {
+				s.start()
+			}
+		}
+		pick(w, w.consumers).stopOrStart()
+		if p.backUpOrRestore(); p.node == nil {
+			p.start()
+		}
+		p.publish()
+		w.runQuietly(4 * gapTimeout)
 	}
 }
 
@@ -173,7 +196,7 @@ func (w *simulation) stopFaults() {
 
 // await runs the mesh until a check passes. Each gap of a partition may take a consumer its whole timeout.
 func (w *simulation) await(check func() error) {
-	for limit := w.now.Add(15 * gapTimeout); ; {
+	for limit := w.now.Add(30 * time.Minute); ; {
 		w.runQuietly(headInterval)
 		if err := check(); err == nil || w.now.After(limit) {
 			w.must(err)
@@ -204,10 +227,14 @@ func (w *simulation) checkRecords() (err error) {
 	return err
 }
 
+func (w *simulation) hasIntactCopy(r record) bool {
+	return slices.ContainsFunc(w.stores, func(s *store) bool { return s.disk.intact[r] })
+}
+
 // intactRecords returns the records of which some store must have a copy, in order.
 func (w *simulation) intactRecords() (all []record) {
 	for r := range w.storedBy {
-		if r.sequence >= w.expired[r.Partition] && slices.ContainsFunc(w.stores, func(s *store) bool { return s.disk.intact[r] }) {
+		if r.sequence >= w.expired[r.Partition] && w.hasIntactCopy(r) {
 			all = append(all, r)
 		}
 	}
@@ -215,8 +242,8 @@ func (w *simulation) intactRecords() (all []record) {
 	return all
 }
 
-// rollBackProducers returns durable producers to snapshots. That leaves no trace in their directories, so it takes stores
-// with the later records to notice it.
+// rollBackProducers returns durable producers to snapshots. Even if their file systems hide that, stores with the later
+// records notice it.
 func (w *simulation) rollBackProducers() {
 	for _, p := range w.producers {
 		if p.backup == nil || w.retention > 0 || !w.isEverywhere(p.backupAddress) {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/storelog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -32,7 +33,8 @@ func newDisk() disk {
 type store struct {
 	w            *simulation
 	clock        func() time.Time
-	id           string
+	id, location string
+	members      *mesh.MembersFile
 	disk, backup disk
 	logs         *storelog.Logs // Nil while it is down.
 	records      *storelog.Reader
@@ -68,7 +70,10 @@ func (s *store) start() {
 	})
 	w.must(err)
 	s.logs, s.records = logs, logs.NewReader()
-	s.writer = rfc46.NewWriter(s.clock(), rfc46.WriterOptions{Address: s.id, Reader: reader, Retention: w.retention, Chunk: 7, HeadRequestInterval: headInterval})
+	s.members = &mesh.MembersFile{FS: s.disk.Mem, Dir: "/s", Log: s.log()}
+	s.writer = rfc46.NewWriter(s.clock(), rfc46.WriterOptions{
+		Address: s.id, Reader: reader, Retention: w.retention, Chunk: 7, HeadRequestInterval: headInterval, Location: s.location, Members: s.members.Load(),
+	})
 	s.reader = rfc46.NewReader(rfc46.ReaderOptions{Address: reader, Writer: s.id})
 	logs.Report(s.clock(), s.writer)
 	logs.Watch(func(p rfc46.Partition) {
@@ -123,6 +128,8 @@ func (s *store) turn() bool {
 		s.writer.Tick(s.clock())
 	}
 	out := s.writer.Drain()
+	s.members.Save(s.clock(), out.Members)
+	s.reader.SetMembers(out.Members)
 	s.wNode.publish(out.Sends)
 	s.logs.Forget(out.Forgotten)
 	s.w.events["forget"] += len(out.Forgotten)

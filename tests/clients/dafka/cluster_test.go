@@ -145,8 +145,11 @@ func TestBridgeOnThreeNodes(t *testing.T) {
 		b.expectInKafka(p, i, 10)
 	}
 
-	t.Log("a replicated partition begins after lost records")
+	t.Log("a replicated partition begins after lost records, once their store is removed")
 	b.publish(late, 10, 10)
+	time.Sleep(2 * m.config.GapTimeout)
+	b.expectUnacked(late, 10)
+	m.removeStore(s.Address())
 	b.flush(late)
 
 	t.Log("records are acknowledged only when they are committed")

@@ -77,6 +77,7 @@ func (m *processMesh) subscribe(positions string, records int) (*exec.Cmd, *stri
 type meshStatus struct {
 	Partitions []dafka.PartitionInfo
 	Stores     []dafka.StoreInfo
+	Down       []dafka.DownStore `json:"down_stores"`
 	Problems   []string
 	code       int
 }
@@ -197,7 +198,6 @@ func TestDamageIsRepairedOrElseReportedAndPassed(t *testing.T) {
 	m.awaitStatus(func(s *meshStatus, p *dafka.PartitionInfo) bool {
 		return s.code == 1 && p.Lost == 1 && len(s.Stores) == 2 && s.Stores[0].Records == 4999 && s.Stores[1].Records == 4999
 	})
-	a.kill()
 	if report := m.expectFromBeginning(numbers(0, 2500)+numbers(2501, 5000), "-o", "consumer/gap_timeout=1s"); !strings.Contains(report, "from=2500 to=2501") {
 		t.Errorf("the consumer reports %q", report)
 	}
@@ -209,10 +209,7 @@ func TestRestoredProducerLosesNoRecord(t *testing.T) {
 	m, dir, backup := newProcessMesh(t, 1), t.TempDir(), t.TempDir()
 	m.run(numbers(0, 10), "produce", "t", "-o", "producer/dir="+dir)
 	must(t, os.CopyFS(backup, os.DirFS(dir)))
-	// A hard link keeps the identity of the file, as a snapshot of the volume does.
-	snapshot := t.TempDir()
-	must(t, os.CopyFS(snapshot+"/records", os.DirFS(dir+"/records")))
-	must(t, os.Link(dir+"/producer.json", snapshot+"/producer.json"))
+	snapshot := snapshotOf(t, dir)
 	m.run(numbers(10, 20), "produce", "t", "-o", "producer/dir="+dir)
 	m.run(numbers(20, 30), "produce", "t", "-o", "producer/dir="+backup)
 
@@ -221,9 +218,8 @@ func TestRestoredProducerLosesNoRecord(t *testing.T) {
 	produce := append([]string{"produce", "t", "-o", "producer/dir=" + snapshot}, m.flags...)
 	barnabas(t, numbers(30, 40), append(produce, "--timeout", "1ms")...)
 	m.stores[0].start()
-	if _, errs, code := barnabas(t, "", produce...); code != 1 || !strings.Contains(errs, "is older than the records") {
+	if _, errs, code := barnabas(t, "", produce...); code != 0 || !strings.Contains(errs, "the directory was rolled back") {
 		t.Errorf("exit code %d: %s", code, errs)
 	}
-	m.run("", "produce", "t", "-o", "producer/dir="+snapshot)
 	m.expectFromBeginning(numbers(0, 40))
 }
