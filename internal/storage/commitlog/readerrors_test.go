@@ -206,3 +206,19 @@ func TestRepairGivesUpIfNewFilesAreUnreadableToo(t *testing.T) {
 		t.Errorf("the last repair returns %v", err)
 	}
 }
+
+func TestTimeIndexThatIsShortenedOrDeletedUnderAnOpenLogIsRebuilt(t *testing.T) {
+	for _, isDeleted := range []bool{false, true} {
+		s, name := pagedLog(t), FileName(20, timeSuffix)
+		l := s.open(t)
+		if s.edit(t, name, func(b []byte) []byte { return b[:5] }); isDeleted {
+			if err := s.fs.Remove("/d/" + name); err != nil {
+				t.Fatal(err)
+			}
+		}
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 40_000, "a=b"), 1)
+		if p, err := l.OffsetForTime(30_000); p.Offset != 30 {
+			t.Errorf("deleted %t: %+v, %v", isDeleted, p, err)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"context"
 	"errors"
+	"io/fs"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/record"
@@ -99,12 +100,12 @@ func (l *Log) indexIntact(s *segment, file vfs.File, from, size int64) (damage, 
 	return damage, err
 }
 
-// rebuildingIndexes calls use, which loads or continues the offset and time indexes of a segment. If they are unreadable, it
-// rebuilds them and tries again. That cannot wait for a repair, which needs a roll and a recovery point first. The caller
-// holds append.
+// rebuildingIndexes calls use, which loads or continues the offset and time indexes of a segment. If they are unreadable,
+// shortened or deleted, it rebuilds them and tries again. That cannot wait for a repair, which needs a roll and a recovery
+// point first. The caller holds append.
 func (l *Log) rebuildingIndexes(s *segment, use func(*segment) error) error {
 	cause := use(s)
-	if !vfs.IsUnreadable(cause) {
+	if !isDamage(cause) && !errors.Is(cause, fs.ErrNotExist) {
 		return cause
 	}
 	h, err := l.openFile(s)
