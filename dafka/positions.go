@@ -30,6 +30,8 @@ type progress struct {
 type positionStore interface {
 	load(context.Context) (progress, error)
 	save(context.Context, progress) error
+	// isExpiring reports that save is due although nothing has changed.
+	isExpiring() bool
 	close() error
 }
 
@@ -97,7 +99,7 @@ func (c *Consumer) savePositions(ctx context.Context) error {
 	c.saving.Lock()
 	defer c.saving.Unlock()
 	c.mu.Lock()
-	if c.positionStore == nil || c.saved {
+	if c.positionStore == nil || c.saved && !c.positionStore.isExpiring() {
 		c.mu.Unlock()
 		return nil
 	}
@@ -180,5 +182,7 @@ func (name positionsFile) save(_ context.Context, done progress) error {
 	}
 	return vfs.WriteFile(vfs.OS{}, string(name), append(text, '\n'))
 }
+
+func (name positionsFile) isExpiring() bool { return false }
 
 func (name positionsFile) close() error { return nil }

@@ -38,10 +38,11 @@ type positionsGroup struct {
 const (
 	// producersKey is the topic's setting that lists its producers.
 	producersKey = "dafka.producers"
+	publishKey   = "dafka.publish"
 	// allTopics is the empty topic that takes the commit of a subscription to all topics.
 	allTopics = "_dafka_all_topics"
-	// renewInterval is far below the default of offsets.retention.minutes.
-	renewInterval = time.Hour
+	// renewInterval is below any value of offsets.retention.minutes.
+	renewInterval = 30 * time.Second
 )
 
 // commitMetadata is the metadata of a commit, as JSON.
@@ -49,11 +50,22 @@ type commitMetadata struct {
 	Since map[string]time.Time `json:"since"`
 }
 
+// sinceOf returns nil if another client has made the commit.
+func sinceOf(at admin.GroupOffset) map[string]time.Time {
+	var m commitMetadata
+	if json.Unmarshal([]byte(at.Metadata), &m) != nil {
+		return nil
+	}
+	return m.Since
+}
+
 func newPositionsGroup(group string, brokers []string, reset Reset) *positionsGroup {
 	o := conn.Options{ClientID: "barnabas-dafka"}
 	m := cluster.New(brokers, func(address string) cluster.Conn { return conn.New(address, o) })
 	return &positionsGroup{group: group, cluster: m, admin: admin.New(m), reset: reset, begun: map[string]int{}}
 }
+
+func (g *positionsGroup) isExpiring() bool { return !time.Now().Before(g.renewAt) }
 
 func (g *positionsGroup) close() error { return g.cluster.Close() }
 
@@ -73,17 +85,31 @@ func (g *positionsGroup) refreshProducers(ctx context.Context) error {
 	if len(resources) == 0 {
 		return nil
 	}
-	found, err := g.admin.Settings(ctx, resources, producersKey)
+	found, err := g.admin.Settings(ctx, resources, producersKey, publishKey)
 	if err != nil && !errors.Is(err, wire.UnknownTopicOrPartition) { // A topic may have been deleted in the meantime.
 		return err
 	}
-	for r, settings := range found {
-		g.producers[r.Name] = nil
-		if len(settings) == 1 && settings[0].Value != nil && *settings[0].Value != "" {
-			g.producers[r.Name] = strings.Split(*settings[0].Value, ",")
+	for _, t := range topics {
+		if settings, ok := found[admin.Resource{Kind: admin.TopicResource, Name: t.Name}]; ok {
+			g.producers[t.Name] = producersOf(t.ID, len(t.Partitions), settings)
 		}
 	}
 	return nil
+}
+
+func producersOf(topic model.TopicID, partitions int, settings []admin.Setting) (addresses []string) {
+	for _, s := range settings {
+		switch {
+		case s.Value == nil || *s.Value == "":
+		case s.Name == producersKey:
+			return strings.Split(*s.Value, ",")
+		case strings.EqualFold(*s.Value, "true"):
+			for i := range int32(partitions) {
+				addresses = append(addresses, rfc46.PublishedAddress(topic, i))
+			}
+		}
+	}
+	return addresses
 }
 
 func (g *positionsGroup) load(ctx context.Context) (progress, error) {
@@ -96,9 +122,8 @@ func (g *positionsGroup) load(ctx context.Context) (progress, error) {
 	}
 	kept, isDated := progress{positions{}, map[string]time.Time{}}, map[string]bool{}
 	for p, at := range commits {
-		var m commitMetadata
-		if json.Unmarshal([]byte(at.Metadata), &m) == nil && len(m.Since) > 0 {
-			maps.Copy(kept.since, m.Since)
+		if since := sinceOf(at); len(since) > 0 {
+			maps.Copy(kept.since, since)
 			isDated[p.Topic] = true
 		}
 		if producers := g.producers[p.Topic]; p.Index >= 0 && int(p.Index) < len(producers) {
@@ -203,14 +228,14 @@ func (g *positionsGroup) save(ctx context.Context, done progress) error {
 	return errors.Join(g.createTopics(ctx, done.since), g.commit(ctx, done), g.renew(ctx))
 }
 
-// renew repeats the commits now and then. If only those of idle producers expired, their records would be delivered again.
+// renew repeats the commits now and then, because the broker expires each offset of a group without members.
 func (g *positionsGroup) renew(ctx context.Context) error {
-	if time.Now().Before(g.renewAt) {
+	if !g.isExpiring() {
 		return nil
 	}
 	commits, err := g.admin.Commits(ctx, g.group, false)
-	maps.DeleteFunc(commits, func(p model.Partition, _ admin.GroupOffset) bool {
-		return len(g.producers[p.Topic]) == 0 && p.Topic != allTopics
+	maps.DeleteFunc(commits, func(p model.Partition, at admin.GroupOffset) bool {
+		return len(g.producers[p.Topic]) == 0 && len(sinceOf(at)) == 0
 	})
 	if err == nil && len(commits) > 0 {
 		err = g.admin.SetCommits(ctx, g.group, commits)

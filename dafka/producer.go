@@ -46,16 +46,17 @@ type Producer struct {
 
 	outbox *outbox.Outbox // Nil unless the producer is durable. Owned by run.
 
-	mu           sync.Mutex
-	node         *mesh.Node // Only run replaces it, so run reads it without the lock.
-	machine      *rfc46.Producer
-	base         uint64          // The number of records that stayed in earlier partitions.
-	ending       bool            // Close was called.
-	progress     chan struct{}   // Closed and replaced when records are acknowledged or persisted.
-	persistedEnd uint64          // One past the last record in the outbox, plus base.
-	failed       error           // An outbox error, after which nothing is published.
-	subscribers  map[string]bool // The peers that have subscribed.
-	joined       time.Time
+	mu                  sync.Mutex
+	node                *mesh.Node // Only run replaces it, so run reads it without the lock.
+	machine             *rfc46.Producer
+	base                uint64          // The number of records that stayed in earlier partitions.
+	ending              bool            // Close was called.
+	progress            chan struct{}   // Closed and replaced when records are acknowledged or persisted.
+	persistedEnd        uint64          // One past the last record in the outbox, plus base.
+	failed              error           // An outbox error, after which nothing is published.
+	subscribers         map[string]bool // The peers that have subscribed.
+	joined              time.Time
+	warnedOfWithholding bool
 	// pendingCount counts the records published since the current write or send began.
 	pendingCount int
 	sending      bool
@@ -112,7 +113,7 @@ func (p *Producer) joinLocked(address string, resume *rfc46.ProducerState) error
 	p.subscribers, p.joined = map[string]bool{}, time.Now()
 	p.machine = rfc46.NewProducer(time.Now(), rfc46.ProducerOptions{
 		Address: address, Topic: p.topic, HeadInterval: x.HeadInterval, MinAcks: x.MinAcks, TerminateUnacked: x.TerminateUnacked,
-		MaxRecords: x.MaxRecords, MaxBytes: x.MaxBytes, ConfirmTimeout: 2 * p.config.Beacon.Timeout, Resume: resume,
+		MaxRecords: x.MaxRecords, MaxBytes: x.MaxBytes, ConfirmTimeout: p.config.Beacon.Timeout, Resume: resume,
 	})
 	mo, err := p.config.meshOptions(p.log)
 	if err != nil {

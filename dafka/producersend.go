@@ -41,6 +41,7 @@ func (p *Producer) turn() time.Duration {
 	now := time.Now()
 	first := p.machine.First()
 	p.machine.Tick(now)
+	p.warnIfWithholdingLocked(now)
 	more := p.machine.Serve(fetchRecordsPerTurn)
 	slow := p.publishLocked()
 	p.notifyIfAckedLocked(first)
@@ -58,6 +59,13 @@ func (p *Producer) turn() time.Duration {
 		return max(0, at.Sub(now))
 	}
 	return time.Hour
+}
+
+func (p *Producer) warnIfWithholdingLocked(now time.Time) {
+	if p.machine.Confirmation().Withheld > 0 && !p.warnedOfWithholding && now.Sub(p.joined) >= p.config.Beacon.Timeout/2 {
+		p.warnedOfWithholding = true
+		p.log.Warn("not publishing new records until the stores confirm where the partition ends", "awaited", p.machine.Awaited().Names())
+	}
 }
 
 // publishLocked sends the state machine's messages. It releases the lock while it blocks, so that Publish,

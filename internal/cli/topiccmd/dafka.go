@@ -2,7 +2,7 @@ package topiccmd
 
 import (
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -18,7 +18,7 @@ func dafkaProducers(topic model.TopicID, configs map[string]string) func(partiti
 		case int(partition) < len(producers):
 			return producers[partition]
 		case len(producers) == 0 && configs["dafka.publish"] == "true":
-			return bridge.Address(topic, partition)
+			return rfc46.PublishedAddress(topic, partition)
 		}
 		return ""
 	}

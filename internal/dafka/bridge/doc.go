@@ -23,7 +23,7 @@
 // # Kafka records for Dafka consumers
 //
 // A partition of a topic with dafka.publish is published under a producer address derived from the topic ID and
-// partition number ([Address]). Values become contents, and offsets become sequence numbers. Dafka consumers need
+// partition number ([rfc46.PublishedAddress]). Values become contents, and offsets become sequence numbers. Dafka consumers need
 // gapless sequences, so offsets that a Kafka consumer would not see (transaction markers, aborted records and
 // compacted records) are sent as empty records. Only records below the last stable offset are published.
 //

@@ -1,10 +1,7 @@
 package bridge
 
 import (
-	"encoding/binary"
-	"encoding/hex"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -106,7 +103,7 @@ func (t *table) next(image *metadata.Image, o *Options) *table {
 		for i, p := range topic.Partitions {
 			switch m.index, m.isLed = int32(i), p.Leader == o.Self; {
 			case m.published:
-				m.Address = Address(topic.ID, m.index)
+				m.Address = rfc46.PublishedAddress(topic.ID, m.index)
 			case i < len(producers) && controller.IsDafkaProducer(producers[i]):
 				m.Address = producers[i]
 			default:
@@ -142,13 +139,4 @@ func (t *table) has(p *meshPartition) bool { return t.byPartition[p.Partition] =
 // ledButNotIn returns the partitions with a local replica that are in t, and gone or changed in other.
 func (t *table) ledButNotIn(other *table) []*meshPartition {
 	return slices.DeleteFunc(slices.Clone(t.parts), func(p *meshPartition) bool { return p.replica == nil || other.has(p) })
-}
-
-// Address returns the producer address under which a topic partition is published: the topic ID with the partition
-// number XORed into its last bytes, in the C implementation's format. It is the same on every node for the topic's
-// lifetime.
-func Address(topic model.TopicID, index int32) string {
-	last := topic[len(topic)-4:]
-	binary.BigEndian.PutUint32(last, binary.BigEndian.Uint32(last)^uint32(index))
-	return strings.ToUpper(hex.EncodeToString(topic[:]))
 }

@@ -46,7 +46,7 @@ func TestPartitionTableFollowsMetadata(t *testing.T) {
 	f(false, "letters-0 from A", "letters-1 from B")
 	c.createTopic("a", 2, "dafka.publish", "true")
 	c.addProducers("letters", "C")
-	f(false, "a-0 as "+Address(topicID(c, "a"), 0), "a-1 as "+Address(topicID(c, "a"), 1), "letters-0 from A", "letters-1 from B", "letters-2 from C")
+	f(false, "a-0 as "+rfc46.PublishedAddress(topicID(c, "a"), 0), "a-1 as "+rfc46.PublishedAddress(topicID(c, "a"), 1), "letters-0 from A", "letters-1 from B", "letters-2 from C")
 	c.alter("a", "dafka.publish", "false")
 	f(true, "letters-0 from A", "letters-1 from B", "letters-2 from C")
 	c.delete("letters")
@@ -70,7 +70,7 @@ func TestPartitionsGetDistinctAddresses(t *testing.T) {
 	for index, want := range map[int32]string{
 		0: "AB0000000000000000000000FF000001", 1: "AB0000000000000000000000FF000000", 257: "AB0000000000000000000000FF000100",
 	} {
-		if got := Address(id, index); got != want || rfc46.CheckName(got) != nil {
+		if got := rfc46.PublishedAddress(id, index); got != want || rfc46.CheckName(got) != nil {
 			t.Errorf("%d: %s, want %s", index, got, want)
 		}
 	}

@@ -90,7 +90,8 @@ func (d *FetchServer) SetMembers(members rfc46.Members) {
 // LogStalls tells the operator why a consumer or a bridge makes no progress.
 func LogStalls(log *slog.Logger, stalls []rfc46.Stall) {
 	for _, s := range stalls {
-		log.Warn("waiting for dafka stores that may have missing records: start them, or run 'barnabas dafka remove-store ID' if they are gone",
+		log.Warn("waiting for dafka stores that may have missing records: start them, or run 'barnabas dafka remove-store ID' if they are gone; "+
+			"for a running bridge, see 'barnabas cluster status'",
 			"stores", s.Stores.Names(), "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}
 }

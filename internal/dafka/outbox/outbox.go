@@ -57,9 +57,9 @@ type identity struct {
 	PageCache uint64       `json:"page_cache,omitempty"`
 	Restarts  []rfc46.Mark `json:"restarts,omitempty"`
 	// Mount is the [vfs.Capabilities.PageCache] of the last start. While it stays the same, nothing was rolled back.
-	Mount       uint64        `json:"mount,omitempty"`
-	Unconfirmed uint64        `json:"unconfirmed,omitempty"` // See [rfc46.ProducerState].
-	Stores      rfc46.Members `json:"stores,omitempty"`
+	Mount uint64 `json:"mount,omitempty"`
+	rfc46.Confirmation
+	Stores rfc46.Members `json:"stores,omitempty"`
 }
 
 const (
@@ -111,8 +111,8 @@ func (o *Outbox) resume() (*rfc46.ProducerState, error) {
 	default:
 		o.id.Restarts = slices.DeleteFunc(o.id.Restarts, func(m rfc46.Mark) bool { return m.Sequence >= o.End() })
 		o.id.Restarts = append(o.id.Restarts, rfc46.Mark{Sequence: o.End(), Time: o.opts.Now()})
-		if isRemounted && o.id.Unconfirmed == 0 {
-			o.id.Unconfirmed = o.End()
+		if isRemounted && o.id.Withheld == 0 {
+			o.id.Withheld = o.End()
 		}
 	}
 	if o.id.Mount, o.id.PageCache = mount, 0; !o.opts.Sync {
@@ -126,9 +126,9 @@ func (o *Outbox) begin() (*rfc46.ProducerState, error) {
 	if err := o.save(); err != nil {
 		return nil, err
 	}
-	state := &rfc46.ProducerState{First: uint64(o.id.First - o.id.Base), Restarts: o.id.Restarts, Members: o.id.Stores}
-	if o.id.Unconfirmed > 0 {
-		state.Unconfirmed = min(max(o.id.Unconfirmed, state.First), o.End()) // The file may be damaged.
+	state := &rfc46.ProducerState{First: uint64(o.id.First - o.id.Base), Restarts: o.id.Restarts, Confirmation: o.id.Confirmation, Members: o.id.Stores}
+	if o.id.Withheld > 0 {
+		state.Confirmation.Withheld = min(max(o.id.Withheld, state.First), o.End()) // The file may be damaged.
 	}
 	if last, err := o.log.MaxTimestamp(); err == nil && last.Timestamp > 0 {
 		state.Time = rfc46.Timestamp(last.Timestamp)
@@ -178,7 +178,7 @@ func (o *Outbox) pageCache() uint64 { return o.opts.FS.Capabilities(o.opts.Dir).
 func (o *Outbox) changeAddress(reason error) {
 	was := o.id.Address
 	o.id.First = max(o.id.First, o.log.Start())
-	o.id.Address, o.id.Base, o.id.Restarts, o.id.Unconfirmed = o.opts.NewAddress(), o.id.First, nil, 0
+	o.id.Address, o.id.Base, o.id.Restarts, o.id.Withheld, o.id.Waited = o.opts.NewAddress(), o.id.First, nil, 0, 0
 	if was != "" {
 		o.opts.Log.Warn("continuing in a new partition", "reason", reason, "dir", o.opts.Dir, "was", was, "producer", o.id.Address)
 	}
@@ -211,15 +211,15 @@ func (o *Outbox) End() uint64 { return uint64(o.log.End() - o.id.Base) }
 
 // Status is what an outbox needs to know of its producer.
 type Status struct {
-	first         uint64
-	isUnconfirmed bool
-	abandoned     error
-	stores        rfc46.Members
+	first        uint64
+	confirmation rfc46.Confirmation
+	abandoned    error
+	stores       rfc46.Members
 }
 
 // StatusOf returns the status that belongs to the messages just drained from p.
 func StatusOf(p *rfc46.Producer) Status {
-	return Status{p.First(), p.IsUnconfirmed(), p.Abandoned(), p.Members()}
+	return Status{p.First(), p.Confirmation(), p.Abandoned(), p.Members()}
 }
 
 // Persist stores a producer's status and new records. Once they would survive a crash, it returns the messages to publish.
@@ -229,15 +229,13 @@ func (o *Outbox) Persist(s Status, sends []rfc46.Send) ([]rfc46.Send, error) {
 	if err := o.append(sends); err != nil || s.abandoned != nil {
 		return nil, err
 	}
-	if isConfirmed := o.id.Unconfirmed > 0 && !s.isUnconfirmed; isConfirmed || !slices.Equal(o.id.Stores, s.stores) {
-		if o.id.Stores = s.stores; isConfirmed {
-			o.id.Unconfirmed = 0
-		}
+	if c := &s.confirmation; c.Withheld != o.id.Withheld || !slices.Equal(c.Excused, o.id.Excused) || !slices.Equal(s.stores, o.id.Stores) {
+		o.id.Confirmation, o.id.Stores = *c, s.stores
 		if err := o.save(); err != nil {
 			return nil, err
 		}
 	}
-	if s.isUnconfirmed {
+	if o.id.Withheld > 0 {
 		sends = slices.DeleteFunc(sends, func(m rfc46.Send) bool { return m.Kind == rfc46.Record })
 	}
 	return sends, nil
@@ -248,7 +246,7 @@ func (o *Outbox) Move(p *rfc46.Producer) (*rfc46.ProducerState, error) {
 	if err := errors.Join(o.append(p.Drain()), o.deleteBefore(o.id.Base+model.Offset(p.First()))); err != nil {
 		return nil, err
 	}
-	o.id.Stores = p.Members()
+	o.id.Confirmation, o.id.Stores = p.Confirmation(), p.Members()
 	o.changeAddress(p.Abandoned())
 	return o.begin()
 }
@@ -317,9 +315,9 @@ func (o *Outbox) deleteBefore(first model.Offset) error {
 
 // Close saves the state of the producer, which has stopped. If that has abandoned its partition, its successor gets a new address.
 func (o *Outbox) Close(p *rfc46.Producer) error {
+	o.id.Confirmation, o.id.Stores, o.id.PageCache = p.Confirmation(), p.Members(), 0
 	if o.deleteAcked(p.First()); p.Abandoned() != nil {
 		o.changeAddress(p.Abandoned())
 	}
-	o.id.PageCache, o.id.Stores = 0, p.Members()
 	return errors.Join(o.save(), o.log.Close(), o.lock.Close())
 }

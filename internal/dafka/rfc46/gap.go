@@ -1,6 +1,9 @@
 package rfc46
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // gap describes the records from a cursor's position on that its peers lack.
 type gap struct {
@@ -19,8 +22,12 @@ type Stall struct {
 	Stores   Members
 }
 
-// stallInterval is how often a Stall is repeated.
-const stallInterval = time.Minute
+const (
+	// stallTries is the number of fetches without progress after which a Stall is reported.
+	stallTries = 3
+	// stallInterval is how often it is repeated.
+	stallInterval = time.Minute
+)
 
 // noteHolding takes note of whether the sender of a head has c's next record. The records before expired are known to be
 // deleted on purpose.
@@ -36,11 +43,11 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 		f.resetBackoff(c)
 	default:
 		if g.end == 0 {
-			*g = gap{end: first, until: until}
+			g.end, g.until, g.isExpired = first, until, false
 		}
-		g.end, g.until, g.reportedAt, g.isExpired = min(g.end, first), earlier(g.until, until), now, g.isExpired || expired > c.next
-		if head.Detail != nil {
-			g.lackedBy = addStore(g.lackedBy, head.Detail.Store)
+		g.end, g.until, g.reportedAt = min(g.end, first), earlier(g.until, until), now
+		if head.Detail != nil { // Other stores report the records that they have missed as deleted.
+			g.lackedBy, g.isExpired = addStore(g.lackedBy, head.Detail.Store), g.isExpired || expired > c.next
 		}
 		f.checkWhenPassable(c)
 	}
@@ -48,45 +55,45 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 
 // noteEnd handles a store's response that it has no record from a fetch's start on.
 func (f *fetcher) noteEnd(c *cursor, m *Message) {
-	if c.gap.end > c.next && m.Detail != nil && m.Sequence == c.next {
+	if c.fetchEnd != 0 && m.Detail != nil && m.Sequence == c.next {
 		c.gap.lackedBy = addStore(c.gap.lackedBy, m.Detail.Store)
 		f.checkWhenPassable(c)
 	}
 }
 
 func (f *fetcher) checkWhenPassable(c *cursor) {
-	if len(f.awaited(c)) == 0 && !c.gap.reportedAt.Before(c.sent) {
+	if f.isPassable(c) {
 		f.rescheduleEarlier(c, c.gap.until)
 	}
 }
 
 // awaited returns the stores that may still have c's next record.
 func (f *fetcher) awaited(c *cursor) Members {
-	if !f.awaitsStores || c.gap.isExpired {
+	if !f.awaitsStores || c.gap.end > c.next && c.gap.isExpired {
 		return nil
 	}
 	return f.members.Absent(append(c.gap.lackedBy, f.ownStore))
 }
 
-// isGapOverdue reports whether c.next has been unavailable for the whole timeout. The latest fetch must also have been
-// answered with a report of the gap. One early report is not enough, because its sender may have been misidentified or
-// may have left.
-func (c *cursor) isGapOverdue(now time.Time) bool {
-	return c.gap.end > c.next && !now.Before(c.gap.until) && !c.gap.reportedAt.Before(c.sent)
+// shouldSkip reports whether to give up on c.next. It must have been unavailable for the whole timeout, and all stores must
+// have answered the latest fetch. One early report is not enough, because its sender may have been misidentified or may
+// have left.
+func (f *fetcher) shouldSkip(now time.Time, c *cursor) bool {
+	return !now.Before(c.gap.until) && f.isPassable(c)
 }
 
-// passOrAwait skips an overdue gap, unless a store has not responded.
-func (f *fetcher) passOrAwait(now time.Time, c *cursor, skip func(c *cursor, to uint64)) {
-	stores := f.awaited(c)
-	if len(stores) == 0 {
-		skip(c, c.gap.end)
-		f.moveTo(now, c, c.gap.end)
+func (f *fetcher) isPassable(c *cursor) bool {
+	return c.gap.end > c.next && !c.gap.reportedAt.Before(c.sent) && len(f.awaited(c)) == 0
+}
+
+// reportStall names the stores that have not responded to repeated fetches.
+func (f *fetcher) reportStall(now time.Time, c *cursor) {
+	if c.tries < stallTries || now.Sub(c.gap.stalledAt) < stallInterval {
 		return
 	}
-	if c.tries > 1 && now.Sub(c.gap.stalledAt) >= stallInterval { // A response to the first fetch may have preceded the gap.
+	if stores := f.awaited(c); len(stores) > 0 {
 		c.gap.stalledAt = now
-		f.stalls = append(f.stalls, Stall{c.Partition, c.next, c.gap.end, stores})
+		f.stalls = append(f.stalls, Stall{c.Partition, c.next, cmp.Or(c.gap.end, c.end), stores})
 		f.sends = append(f.sends, f.members.Announcement()) // A store can be removed only if the others know it.
 	}
-	f.fetch(now, c)
 }

@@ -51,7 +51,7 @@ func TestFullListOfMembersTakesNewStores(t *testing.T) {
 func TestRebootedProducerContinuesOnlyIfStoresConfirm(t *testing.T) {
 	f := func(minAcks int, ends map[string]uint64, want error) {
 		t.Helper()
-		state := &ProducerState{First: 5, Contents: make([][]byte, 2), Unconfirmed: 5, Members: Members{{ID: "A"}, {ID: "B"}, {ID: "C"}}}
+		state := &ProducerState{First: 5, Contents: make([][]byte, 2), Confirmation: Confirmation{Withheld: 5}, Members: Members{{ID: "A"}, {ID: "B"}, {ID: "C"}}}
 		p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MinAcks: minAcks, Resume: state})
 		p.Handle(startTime, fetch("P", "A", "t", 5, 2), "")
 		p.Serve(10)
@@ -62,15 +62,54 @@ func TestRebootedProducerContinuesOnlyIfStoresConfirm(t *testing.T) {
 		for store, end := range ends {
 			p.Handle(startTime, new(endOf(Partition{"t", "P"}, []byte("P"), 0, end, &Detail{Store: store}).Message), "")
 		}
-		if p.Tick(after(time.Minute)); !errors.Is(p.Abandoned(), want) || p.IsUnconfirmed() != (want != nil || len(ends) == 0) {
-			t.Errorf("abandoned: %v, unconfirmed: %t", p.Abandoned(), p.IsUnconfirmed())
+		if p.Tick(after(time.Minute)); !errors.Is(p.Abandoned(), want) || p.isWithholding() != (want != nil || len(ends) < minAcks) {
+			t.Errorf("abandoned: %v, unconfirmed: %t", p.Abandoned(), p.isWithholding())
 		}
 	}
 	f(1, nil, nil)
+	f(2, map[string]uint64{"A": 5}, nil)
 	f(1, map[string]uint64{"A": 5, "B": 3, "C": 0}, nil)
 	f(2, map[string]uint64{"A": 5, "B": 5}, nil)
 	f(1, map[string]uint64{"A": 5, "B": 5}, ErrUnconfirmed)
 	f(1, map[string]uint64{"A": 0, "B": 0, "C": 0}, ErrUnconfirmed) // Later records may have expired too.
 	f(2, map[string]uint64{"A": 5, "B": 5, "C": 6}, ErrRolledBack)
 	f(2, map[string]uint64{"A": 5, "B": 5, "": 6}, ErrRolledBack) // A consumer has a later record.
+}
+
+func TestOutageCostsShortRunsOneNewPartition(t *testing.T) {
+	var saved Confirmation
+	run := func(stores ...string) *Producer {
+		saved.Withheld = 5
+		state := &ProducerState{First: 5, Contents: make([][]byte, 1), Confirmation: saved, Members: Members{{ID: "A"}, {ID: "B"}}}
+		p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", Resume: state})
+		for _, store := range stores {
+			p.Handle(startTime, new(endOf(Partition{"t", "P"}, []byte("P"), 0, 5, &Detail{Store: store}).Message), "")
+		}
+		p.Tick(after(3 * time.Second))
+		saved = p.Confirmation()
+		return p
+	}
+	for outage := range 2 {
+		if run("A").Abandoned() != nil || run("A").Abandoned() == nil || run("A").isWithholding() || run("A", "B").isWithholding() {
+			t.Fatalf("outage %d ends with %+v", outage, saved)
+		}
+	}
+}
+
+func TestConsumerNamesAStoreThatIsDownAndPassesNothing(t *testing.T) {
+	for _, hasOldStore := range []bool{false, true} {
+		c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
+		c.Subscribe(startTime, "t")
+		head, late := record(Head, "t", "P", "t", 9), record(DirectHead, "C", "P", "t", 9)
+		head.Detail, late.First = &Detail{Start: 10, Members: Members{{ID: "A"}}}, 5
+		for at := time.Duration(0); at < time.Minute; at += time.Second {
+			if c.Handle(after(at), head, nil, "P"); hasOldStore {
+				c.Handle(after(at), late, nil, "R")
+			}
+			c.Tick(after(at))
+		}
+		if e := c.Drain(); len(e.Skips) > 0 || len(e.Stalls) != 1 || e.Stalls[0].Stores[0].ID != "A" {
+			t.Errorf("old store %t: skips %v, stalls %v", hasOldStore, e.Skips, e.Stalls)
+		}
+	}
 }

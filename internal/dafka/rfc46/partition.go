@@ -182,7 +182,7 @@ func (f *fetcher) advance(now time.Time, c *cursor) {
 
 // proceed ends c's fetch if c has caught up, or fetches the next chunk if the current one is complete.
 func (f *fetcher) proceed(now time.Time, c *cursor) {
-	c.gap.end = 0
+	c.gap.end, c.gap.lackedBy = 0, nil
 	switch {
 	case c.next >= c.end:
 		f.stopFetch(c)
@@ -204,7 +204,7 @@ func (f *fetcher) stopFetch(c *cursor) {
 	if c.fetchEnd == 0 {
 		return
 	}
-	c.fetchEnd, c.tries, c.gap.end = 0, 0, 0
+	c.fetchEnd, c.tries, c.gap.end, c.gap.lackedBy = 0, 0, 0, nil
 	last := len(f.heap) - 1
 	at := c.heapIndex
 	f.heap[at] = f.heap[last]
@@ -260,8 +260,9 @@ func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 		case c.next > c.fetchFrom: // Slow, but making progress.
 			c.fetchFrom, c.tries, c.nextCheck = c.next, 1, now.Add(f.retry)
 			f.fix(0)
-		case c.isGapOverdue(now):
-			f.passOrAwait(now, c, skip)
+		case f.shouldSkip(now, c):
+			skip(c, c.gap.end)
+			f.moveTo(now, c, c.gap.end)
 		case c.seek != nil && c.tries >= c.seek.tries:
 			to := c.seek.fallback
 			c.seek = nil
@@ -270,6 +271,7 @@ func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 			c.end = c.next
 			f.stopFetch(c)
 		default:
+			f.reportStall(now, c)
 			f.fetch(now, c)
 		}
 	}

@@ -44,7 +44,7 @@ type ProducerOptions struct {
 	MaxRecords, MaxBytes int
 	// MaxRequesters limits concurrent fetch requests (default 1024).
 	MaxRequesters int
-	// ConfirmTimeout is how long an unconfirmed producer waits for further stores (default 8 s).
+	// ConfirmTimeout is how long an unconfirmed producer waits for further stores (default 4 s).
 	ConfirmTimeout time.Duration
 	// Resume is the saved state of an earlier incarnation with the same address.
 	Resume *ProducerState
@@ -58,10 +58,9 @@ type ProducerState struct {
 	// Time is when the last record was published, or zero if that is unknown.
 	Time time.Time
 	// Restarts are the starts of the incarnations since record First, including this one.
-	Restarts []Mark
-	// Unconfirmed, if nonzero, is the first record to withhold, because the state may have been rolled back.
-	Unconfirmed uint64
-	Members     Members
+	Restarts     []Mark
+	Confirmation Confirmation
+	Members      Members
 }
 
 // Producer publishes records on one topic, buffers them until stores acknowledge them, and serves fetches.
@@ -74,20 +73,20 @@ type ProducerState struct {
 //
 // Outgoing messages accumulate until [Producer.Drain].
 type Producer struct {
-	opts        ProducerOptions
-	topic       []byte
-	address     []byte
-	unacked     ring
-	acks        []*storeAck
-	restarts    []Mark // The restarts that acknowledgements have not passed yet.
-	members     Members
-	unconfirmed *confirmation
-	abandoned   error
-	dated       uint64 // The records before this one are in timeline.
-	timeline    Timeline
-	now         time.Time // The time of the last Tick or Handle.
-	headAt      time.Time
-	lastHeadAt  time.Time // Time of the last HEAD, or of the first record.
+	opts       ProducerOptions
+	topic      []byte
+	address    []byte
+	unacked    ring
+	acks       []*storeAck
+	restarts   []Mark // The restarts that acknowledgements have not passed yet.
+	members    Members
+	check      confirmation
+	abandoned  error
+	dated      uint64 // The records before this one are in timeline.
+	timeline   Timeline
+	now        time.Time // The time of the last Tick or Handle.
+	headAt     time.Time
+	lastHeadAt time.Time // Time of the last HEAD, or of the first record.
 	// headPending is set if a new subscriber is waiting for the HEAD at headAt.
 	headPending bool
 	ending      bool
@@ -101,7 +100,7 @@ func NewProducer(now time.Time, o ProducerOptions) *Producer {
 		o.HeadInterval = time.Second
 	}
 	o.MinAcks = max(orDefault(o.MinAcks, 1), NoAcks)
-	o.ConfirmTimeout = orDuration(o.ConfirmTimeout, 8*time.Second)
+	o.ConfirmTimeout = orDuration(o.ConfirmTimeout, 4*time.Second)
 	o.MaxRecords = orDefault(o.MaxRecords, 1_000_000)
 	o.MaxBytes = orDefault(o.MaxBytes, 256<<20)
 	p := &Producer{opts: o, topic: []byte(o.Topic), address: []byte(o.Address), fetches: newFetchQueue(orDefault(o.MaxRequesters, 1024))}
@@ -118,8 +117,8 @@ func (p *Producer) resume(now time.Time) {
 	}
 	p.restarts = slices.Clone(p.opts.Resume.Restarts)
 	p.members = p.members.Merge(p.opts.Resume.Members...)
-	if from := p.opts.Resume.Unconfirmed; from > 0 && p.opts.MinAcks != NoAcks {
-		p.unconfirmed = &confirmation{from: from}
+	if p.opts.MinAcks != NoAcks {
+		p.check = confirmation{Confirmation: p.opts.Resume.Confirmation, checkedAt: now}
 	}
 	p.dated = p.Next()
 	p.timeline.Add(p.dated, earlier(now, p.opts.Resume.Time))
@@ -168,7 +167,7 @@ func (p *Producer) record(kind Kind, topic []byte, sequence uint64, age Age) Sen
 // that connection's endpoint, or "" if unknown.
 func (p *Producer) Handle(now time.Time, m *Message, from string) {
 	if m.Detail != nil {
-		p.members = p.members.Merge(m.Detail.Members...)
+		p.noteSender(m.Detail)
 	}
 	switch p.setTime(now); {
 	case string(m.Topic) != p.opts.Address || string(m.Subject) != p.opts.Topic || p.abandoned != nil:
@@ -277,13 +276,13 @@ func (p *Producer) setTime(now time.Time) {
 
 // Tick sends a HEAD if one is due. The driver also calls it soon after Publish.
 func (p *Producer) Tick(now time.Time) {
-	if p.setTime(now); p.unconfirmed != nil {
+	if p.setTime(now); p.isWithholding() {
 		p.confirm()
 	}
 	if p.headAt.IsZero() || now.Before(p.headAt) {
 		return
 	}
-	if p.unconfirmed != nil {
+	if p.isWithholding() {
 		p.sends = append(p.sends, Send{Message: Message{Kind: GetEnd, Topic: p.topic, Address: p.address}})
 	}
 	p.sends = append(p.sends, p.head(Head, p.topic))
@@ -298,10 +297,8 @@ const newSubscriberHeadDelay = 100 * time.Millisecond
 // earlier records, so the next HEAD is rescheduled to follow shortly. Subscribers that arrive close together share
 // one HEAD.
 func (p *Producer) Subscribed(now time.Time, prefix []byte) {
-	if c := p.unconfirmed; c != nil && c.heardAt.IsZero() && string(prefix) == string(Fetch) {
-		c.heardAt = now
-	}
-	if p.headAt.IsZero() || len(prefix) == 0 || Kind(prefix[0]) != Head && (Kind(prefix[0]) != GetEnd || p.unconfirmed == nil) || !bytes.HasPrefix(p.topic, prefix[1:]) {
+	p.check.noteSubscription(prefix)
+	if p.headAt.IsZero() || len(prefix) == 0 || Kind(prefix[0]) != Head && (Kind(prefix[0]) != GetEnd || !p.isWithholding()) || !bytes.HasPrefix(p.topic, prefix[1:]) {
 		return
 	}
 	at := now.Add(min(newSubscriberHeadDelay, p.opts.HeadInterval))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-log/barnabas/dafka"
 )
@@ -108,5 +109,23 @@ func TestGroupOfAllTopicsOrAPrefixGetsATopicThatAppearsWhileItIsStopped(t *testi
 		b.publish(p, 0, 10)
 		b.finish(p)
 		b.expect(b.consumer(prefix, inGroup), p, 0, 10)
+	}
+}
+
+func TestGroupResumesInAPublishedTopic(t *testing.T) {
+	b := newBridgedMesh(t, "offsets.topic.num.partitions=1")
+	inGroup := func(c *dafka.Config) {
+		c.Consumer.Reset, c.Consumer.Group, c.Consumer.Brokers = dafka.Latest, "readers", []string{b.node.Addr}
+	}
+	_, err := b.admin.CreateTopic(testContext(t), 1, 1, map[string]*string{"dafka.publish": new("true")}, "orders")
+	must(t, err)
+	must(t, b.consumer("orders", inGroup).Close(testContext(t)))
+	for _, order := range []string{"first", "second"} {
+		must(t, b.client().ProduceSync(testContext(t), &kgo.Record{Topic: "orders", Value: []byte(order)}).FirstErr())
+		c := b.consumer("orders", inGroup)
+		if r, err := c.Next(testContext(t)); string(r.Content) != order {
+			t.Fatalf("got %q, want %q: %v", r.Content, order, err)
+		}
+		must(t, c.Close(testContext(t)))
 	}
 }
