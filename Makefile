@@ -11,9 +11,11 @@ PKG       ?= ./...
 MODULE     = github.com/barnabas-log/barnabas
 REPORT     = bin/testreport
 STAGES     = $(MAKE) --no-print-directory -f .ci/stages.mk
+# The compiler needs much less CPU without garbage collections, and on one processor. Packages still compile in parallel.
+TOOLEXEC   = -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1'
 # TAGS=ranked checks the lock order: see internal/lib/lockorder. It compiles most packages again, so only the stages set it.
-# Vet has its own stage. Without garbage collections, the compiler needs about a quarter less CPU.
-TEST       = $(GO) test -json -tags '$(TAGS)' -vet off -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB' -timeout 90m
+# Vet has its own stage.
+TEST       = $(GO) test -json -tags '$(TAGS)' -vet off $(TOOLEXEC) -timeout 90m
 # A pattern for the tests that have a marker, such as "//test:slow". CONTRIBUTING.md lists the markers.
 marked     = ^($(shell grep -rhE -B 1 --include '*_test.go' '^.//test:(.*,)?$(1)(,|$$)' [a-z]*/ | grep -o 'Test[A-Za-z0-9_]*' | paste -s -d '|' -))$$
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
@@ -49,7 +51,7 @@ help:
 	@echo 'make release         build archives, packages, images and checksums in $(DIST)'
 	@echo 'make test            the quick tests; they need only Go'
 	@echo 'make test-all        every test; needs root and the packages that .ci/run installs'
-	@echo 'make test-long       more seeds and rounds, larger models, mutants, and all simulations under the race detector; needs only Go'
+	@echo 'make test-long       more seeds and rounds, larger models, mutants, and all tests under the race detector; needs only Go'
 	@echo 'make repeat          run simulations so that a seed repeats its run (RUN=TestTwins SEED=1-20); compiles everything again'
 	@echo 'make test-stress     the tests that need only Go and start goroutines, RUNS=$(RUNS) times in random order beside BUSY=$(BUSY) busy loops'
 	@echo 'make test-platforms  install Docker, systemd and a kubelet, and run the release files on them; needs root on Debian 12'
@@ -87,7 +89,7 @@ cluster: barnabas
 	@exec ./barnabas dev cluster -n 3
 
 $(REPORT): $(wildcard tools/testreport/*.go)
-	@cd tools && $(GO) build -o ../$@ ./testreport
+	@cd tools && $(GO) build $(TOOLEXEC) -o ../$@ ./testreport
 
 bin/go.work: $(WORKSPACE:%=%/go.mod)
 	@mkdir -p bin && rm -f $@ && cd bin && $(SHARED) $(GO) work init $(WORKSPACE:%=../%)
@@ -101,14 +103,13 @@ TEST_SKIP = $(call marked,slow)
 test: $(REPORT) bin/go.work
 	@{ $(TEST) -p 4 -skip '$(TEST_SKIP)' $(TEST_PKG) $(FAILED); \
 	$(SHARED) $(TEST) $(OBSERVERS:%=./%/...) $(FAILED); \
-	(cd tools && $(TEST) -skip '$(TEST_SKIP)' ./...) $(FAILED); \
-	(export BARNABAS_TEST_BINARY="$(CURDIR)/$(TESTED)"; $(BLACK_BOX) ./smoke) $(FAILED); } 2>&1 | $(REPORT)
+	(cd tools && $(TEST) -skip '$(TEST_SKIP)' ./...) $(FAILED); } 2>&1 | $(REPORT)
 
 test-all:
 	@$(STAGES) -k -j 1 test-rest test-simulated test-alone test-overlapping
 
 test-long:
-	@$(STAGES) -k -j 1 long-combinations long-twins long-model long-mutants long-worlds long-rounds race-simulated RACE_SAMPLE=.
+	@$(STAGES) -k -j 1 long-combinations long-twins long-model long-mutants long-worlds long-rounds race-simulated race-rest RACE_SAMPLE=. RACE_SKIP=norace
 
 RUN  ?= TestTwins
 SEED ?= 1

@@ -6,7 +6,7 @@ TAGS = ranked
 include Makefile
 
 # These packages measure rates, have short timeouts or starve their nodes, so they cannot share the machine with others.
-ALONE   = faults/cluster faults/passing faults/busy faults/overload faults/hostile faults/txn compat/quota clients/console
+ALONE   = smoke faults/cluster faults/passing faults/busy faults/overload faults/hostile faults/txn compat/quota clients/console
 # The others mostly wait, so they overlap. These start first, because they take the longest.
 LONGEST = compat/released compat/access deploy/manual clients/thirdparty compat/mixed compat/formats
 # A range of seeds that no earlier run has used.
@@ -29,7 +29,7 @@ test-alone: $(REPORT) bin/go.work
 
 test-overlapping: PKG = $(ALL_TAGS) ./...
 test-overlapping: $(REPORT) bin/go.work
-	@{ ($(BLACK_BOX) -p 4 $(LONGEST:%=./%) $(call except,$(addprefix tests/,smoke $(ALONE) $(LONGEST)))) $(FAILED); } 2>&1 | $(REPORT)
+	@{ ($(BLACK_BOX) -p 4 $(LONGEST:%=./%) $(call except,$(addprefix tests/,$(ALONE) $(LONGEST)))) $(FAILED); } 2>&1 | $(REPORT)
 
 # The parts of test-long
 
@@ -71,14 +71,16 @@ RACE_SAMPLE = $(call marked,race)
 race-build:
 	@$(GO) list -race -tags ranked -export -test -f '{{""}}' $(RACE_PKG)
 
+race-simulated: RACE_SKIP = norace
 race-simulated: PKG = $(SIMULATED)
 race-simulated: RACE_RUN = -run '$(RACE_SAMPLE)'
 # These take the longest, so they start first.
 race-rest: PKG = ./internal/test/httpapi ./internal/replication/replicas ./...
+race-rest: RACE_SKIP = (norace|slow)
 race-rest: RACE_OMIT += $(SIMULATED)
 race-simulated race-rest: $(REPORT)
 	@{ BARNABAS_SEED=$${BARNABAS_SEED:-1} $(TEST) -race -p 3 -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' \
-		$(RACE_RUN) -skip '$(call marked,norace)' $(RACE_PKG) $(FAILED); } 2>&1 | $(REPORT) -race
+		$(RACE_RUN) -skip '$(call marked,$(RACE_SKIP))' $(RACE_PKG) $(FAILED); } 2>&1 | $(REPORT) -race
 
 # Checks
 

@@ -211,7 +211,7 @@ func TestCheckBombsCostAWindow(t *testing.T) {
 
 // A batch larger than the window is recompressed as a stream.
 func TestRecompressStreamsLargeBatches(t *testing.T) {
-	//test:norace
+	//test:slow,norace
 	for from := record.None; from <= record.Zstd; from++ {
 		b := batchWithSizes(t, from, 10, 700_000, 10, 400_000, 10)
 		want := collect(t, b)
@@ -283,7 +283,7 @@ func TestCheckReleasesCodecSlots(t *testing.T) {
 // A frame that declares a larger window than the decoder keeps is still read. Producers with zstd levels above 19
 // write such frames.
 func TestCheckZstdWithLargeWindow(t *testing.T) {
-	//test:norace
+	//test:slow,norace
 	f := func(size, want int) {
 		t.Helper()
 		b := batchWithSizes(t, record.None, size)

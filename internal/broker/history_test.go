@@ -79,6 +79,7 @@ func TestHistoryTellsResetsFromOrdinaryCommits(t *testing.T) {
 }
 
 func TestHistoryHasABurstOfRewindsButNoEndlessLoop(t *testing.T) {
+	//test:slow
 	withBroker(t, []string{"offsets.topic.num.partitions=1", "durability=os"}, func(w *fixture) {
 		w.createTopic("t")
 		w.awaitCoordinator(groupCoordinator, "g")

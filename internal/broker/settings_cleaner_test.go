@@ -12,7 +12,7 @@ import (
 
 // The settings determine how many keys a compaction pass holds and how much it reads at a time.
 func TestCleanerMemorySettings(t *testing.T) {
-	//test:norace
+	//test:slow,norace
 	// compacted produces some thousands of keys and waits for compaction.
 	compacted := func(w *fixture) {
 		w.createTopic("t", "cleanup.policy=compact", "internal.segment.bytes=40000", "min.cleanable.dirty.ratio=0.01")

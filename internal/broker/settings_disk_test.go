@@ -118,7 +118,7 @@ func TestDirectoryFailureSettings(t *testing.T) {
 }
 
 func TestMetadataLogSettings(t *testing.T) {
-	//test:norace
+	//test:slow,norace
 	logs := func(suffix string) func(w *fixture) int {
 		return func(w *fixture) int {
 			for i := range 5 {

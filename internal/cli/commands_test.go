@@ -81,7 +81,7 @@ func TestExitCodes(t *testing.T) {
 // Every command has a summary and examples that parse. A command with subcommands must be runnable, or it would accept any
 // word.
 func TestEveryCommandHasValidExamples(t *testing.T) {
-	//test:norace
+	//test:slow,norace
 	t.Parallel()
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {

@@ -112,6 +112,7 @@ func TestLogCommandsReadRemoteStorage(t *testing.T) {
 
 // The objects of a topic that the metadata backup does not have are orphans, although they form an intact log.
 func TestVerifyFindsObjectsWithoutTopic(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	gone := startTieredBroker(t)
 	gone.upload("old", " 1 record,")
@@ -125,6 +126,7 @@ func TestVerifyFindsObjectsWithoutTopic(t *testing.T) {
 }
 
 func TestStatusAndDoctorShowRemoteStorage(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	b := startTieredBroker(t)
 	b.upload("one", " 1 record,")

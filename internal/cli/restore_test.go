@@ -15,6 +15,7 @@ import (
 )
 
 func TestClusterRestore(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	run := func(stdin, line string) (string, int) {
 		cmd := exec.Command("barnabas", strings.Fields(line)...)

@@ -17,6 +17,7 @@ import (
 
 // S3 responds with 503 SlowDown as a matter of course, here to the first listing and the first download of each command.
 func TestCommandsOutlastAThrottledBucket(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	b, backend := startTieredBroker(t), s3mem.New()
 	b.upload("one", " 1 record,")

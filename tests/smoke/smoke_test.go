@@ -1,4 +1,4 @@
-// Package smoke is the part of the black-box tests that "make test" runs. It needs only Go.
+// Package smoke is the part of the black-box tests that needs only Go.
 package smoke
 
 import (

@@ -88,6 +88,7 @@ func heapInUse() int {
 // The accounted memory is close to the real usage and never far below it, or clients could exceed the limit. The
 // test is not parallel, because it would measure other tests too.
 func TestMemoryIsCounted(t *testing.T) {
+	//test:slow
 	f := func(name string, fill func(s *fixture)) {
 		t.Run(name, func(t *testing.T) {
 			s := newFixture(Options{Settings: shortTimeouts()})

@@ -602,6 +602,7 @@ func TestPlansEndAndKeepRacks(t *testing.T) {
 
 // Without racks and sizes, a requested plan evens out a topic exactly, and only surplus replicas move.
 func TestOnlySurplusReplicasMove(t *testing.T) {
+	//test:slow
 	for seed := range uint64(500) {
 		c := randomCluster(t, rand.New(rand.NewPCG(seed, 2)))
 		for i := range c.Nodes {

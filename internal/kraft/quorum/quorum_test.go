@@ -451,6 +451,7 @@ func TestCancelledProposalIsNotEvaluated(t *testing.T) {
 
 // On a full disk the reserve is released. Once that is used up too, changes are rejected but the node keeps running.
 func TestFullDiskRejectsChangesWithoutStopping(t *testing.T) {
+	//test:slow
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
 	mem.SetCapacity(16<<20 + 1<<20) // The reserve plus 1 MiB.

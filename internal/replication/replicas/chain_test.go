@@ -10,6 +10,7 @@ import (
 
 // Under steady load the leader of a chain sends each record once, whatever the replication factor.
 func TestChainLeaderSendsEachRecordOnce(t *testing.T) {
+	//test:slow
 	for _, durability := range []string{"os", "fsync"} {
 		for _, mode := range []string{"isr", "chain"} {
 			t.Run(mode+" "+durability, func(t *testing.T) {

@@ -606,6 +606,7 @@ func TestRecoveryPointsOnlyForGrownLogs(t *testing.T) {
 
 // 64 MiB of synced appends trigger recovery points ahead of schedule.
 func TestRecoveryPointsAreTakenEarlyAfterManyBytes(t *testing.T) {
+	//test:slow
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1)

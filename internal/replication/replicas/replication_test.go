@@ -149,6 +149,7 @@ func TestDeletedTopicLeavesNoReplicationState(t *testing.T) {
 
 // With thousands of partitions, fetch requests list only those that have changed.
 func TestIdlePartitionsCostNoFetches(t *testing.T) {
+	//test:slow
 	withCluster(t, 2, func(c *testCluster) {
 		const partitions = 3000
 		c.create("x", partitions, nil)

@@ -79,7 +79,7 @@ func TestPlanRecovery(t *testing.T) {
 
 // Without a recovery point, the whole log is recovered. A flipped bit costs no other batch, and never lengthens the log.
 func TestRecoveryOfAnyFlippedBit(t *testing.T) {
-	//test:norace
+	//test:slow,norace
 	intact := plainLog(t)
 	intact.recoveryPoint = RecoveryPoint{}
 	for _, base := range []model.Offset{16, 24} {

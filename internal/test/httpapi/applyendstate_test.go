@@ -79,6 +79,7 @@ schemas: {s: {compatibility: none, versions: [{schema: '"int"'}, {schema: '"long
 }
 
 func TestPlanThatLocksOutItsCallerCompletes(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	const (
 		before = `{topics: {x.old: {}}, users: {x.ci: {password: old}, x.gone: {password: old}}, acls: [{principal: "User:a", group: x.g, allow: read}, %s]}`

@@ -114,6 +114,7 @@ func (api *documentedAPI) await(request, text string) {
 
 // TestEveryOperationMatchesOpenAPI is also the functional test of v3.
 func TestEveryOperationMatchesOpenAPI(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	c := startCluster(t, 3, secured...)
 	n := c.nodes[1]

@@ -153,6 +153,7 @@ func TestShareWorkerErrors(t *testing.T) {
 
 // Go consumers in both acquire modes and an HTTP worker share a queue while a broker restarts.
 func TestShareGroupSurvivesARestart(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	c := startCluster(t, 3, append(securedWithTLS(t), "controlled.shutdown.enable=true", "share.coordinator.state.topic.num.partitions=3",
 		"group.share.min.heartbeat.interval.ms=200", "group.share.heartbeat.interval.ms=200")...)

@@ -51,6 +51,7 @@ func manualTable(t *testing.T) map[string]map[cell]string {
 }
 
 func TestEveryChangeIsFollowedOrNamed(t *testing.T) {
+	//test:slow
 	for phase, outcomes := range manualTable(t) {
 		t.Run(phase, func(t *testing.T) {
 			layout{sourceSettings: authorizer, targetSettings: authorizer}.run(t, func(t *testing.T, source, here *site) {

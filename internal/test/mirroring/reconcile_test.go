@@ -123,6 +123,7 @@ func TestEveryReplicaIsReconciled(t *testing.T) {
 }
 
 func TestUnfinishedReconciliationIsReported(t *testing.T) {
+	//test:slow
 	layout{targetSettings: []string{"log.cleaner.backoff.ms=3600000"}}.run(t, func(t *testing.T, source, target *site) {
 		mirrorOrders(source, target, compactsPromptly...)
 		must(t, target.try(mirror.Pause))

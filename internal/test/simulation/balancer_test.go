@@ -161,6 +161,7 @@ func TestClusterSurvivesEachRack(t *testing.T) {
 }
 
 func TestThreeVotersIfFiveWouldDependOnOneRack(t *testing.T) {
+	//test:slow
 	withRacks(t, "a a a b c", nil, func(o *operator) {
 		if voters := o.votersByRack(); voters != "abc" {
 			t.Errorf("the voters are in the racks %s", voters)

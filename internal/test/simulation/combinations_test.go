@@ -27,7 +27,7 @@ import (
 // durable copy of a committed record, unless a request or the policy allows that by the true time. Half of the seeds have a
 // wrong clock. In seeds with only planned changes, records with acks=1 must survive too.
 func TestCombinations(t *testing.T) {
-	//test:thorough,race
+	//test:slow,thorough,race
 	seeds.Run(t, 40, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newCombinationRun(t, seed)

@@ -113,6 +113,7 @@ func (w *writer) metadataEpoch(at string) (epoch int64, responded bool) {
 // Topic commands are linearizable, whichever node receives them. A command takes effect twice only if it is in
 // flight when a controller fails. A running node's metadata never goes back in time.
 func TestTopicCommandsAreLinearizable(t *testing.T) {
+	//test:slow
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3, clusterLog(t))

@@ -62,6 +62,7 @@ func (c *tieredCluster) expectNoRemoteProblem() {
 }
 
 func TestRehearsalOnlyReads(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, withCleaner(backupOften), func(c *tieredCluster) {
 		t, w, trimmed := c.t, c.addTopic(1), c.addTopic(1)
 		c.addCompacted().put(t, "a=1")

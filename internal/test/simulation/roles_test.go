@@ -355,7 +355,7 @@ func TestDedicatedControllersEnforceACLs(t *testing.T) {
 // The guarantees of TestClusterSurvivesRandomFaults also hold with dedicated controllers, which store only the
 // metadata log.
 func TestDedicatedControllersSurviveRandomFaults(t *testing.T) {
-	//test:slow,race
+	//test:slow
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newDedicatedCluster(t, seed, 3, [...]int{3, 1, 3}[seed%3])

@@ -204,7 +204,7 @@ func TestIsolatedSecuredNodeStopsPromptly(t *testing.T) {
 // The cluster is repeatedly secured and reverted while nodes crash and links are cut. No node is locked out, and no
 // record is lost.
 func TestSecuringSurvivesRandomFaults(t *testing.T) {
-	//test:slow,race
+	//test:slow
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3, clusterLog(t))

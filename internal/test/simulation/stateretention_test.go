@@ -17,11 +17,14 @@ func TestOneNodesSettingsEraseNoSharedState(t *testing.T) {
 	options := []string{"deleted.topic.retention.ms=86400000", "transaction.remove.expired.transaction.cleanup.interval.ms=1000", "transaction.state.log.num.partitions=3"}
 	withNodes(t, options, func(c *Cluster, w *writer) {
 		o, wrong, ids := &operator{Cluster: c, t: t}, c.nodes[2], []string{"a", "b", "c"}
-		restart := func(n *node) { must(t, n.stop(), c.startAll(0, n), c.Settle()) }
 		wrong.options = append(slices.Clone(wrong.options), "deleted.topic.retention.ms=0", "history.retention.bytes=0", "transactional.id.expiration.ms=1")
-		restart(wrong)
+		must(t, wrong.stop(), c.startAll(0, wrong), c.Settle())
 		for i := 0; wrong.current.broker.QuorumStatus().Leader != wrong.current.broker.NodeID(); i++ {
-			restart(c.nodes[i%2])
+			// The node that stops first misses records, so it cannot win the election that follows.
+			first, second := c.nodes[i%2], c.nodes[1-i%2]
+			must(t, first.stop())
+			time.Sleep(10 * time.Second)
+			must(t, second.stop(), c.startAll(0, first), c.startAll(0, second), c.Settle())
 		}
 		o.do(func(ctx context.Context, a *admin.Client) error { return a.Fence(ctx, ids...) })
 		must(t, w.deleteTopic(w.topic))

@@ -125,6 +125,7 @@ func TestTopicThatRestoredVotersLackKeepsItsLogs(t *testing.T) {
 
 // No planner has checked this move, so only its target can keep it from displacing records.
 func TestMoveWaitsAtTheRetentionLimit(t *testing.T) {
+	//test:slow
 	withRacks(t, "- - -", []string{"cluster.balancer=off", "log.segment.delete.delay.ms=0"}, func(o *operator) {
 		moving := o.writeOn(0, 100, 1)
 		o.writeOn(1, 100, 3)

@@ -245,7 +245,7 @@ func TestTieredTopicsSurviveRandomFaults(t *testing.T) {
 
 // Segments hold one or two batches here, so most transactions have their marker in a later segment, in either tier.
 func TestTieredTransactionsAreAtomic(t *testing.T) {
-	//test:slow,race
+	//test:slow
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
 			x := &transactor{writer: c.addTopic(2, "internal.segment.bytes=200")}
@@ -651,6 +651,7 @@ func TestOnlyTheOwnerWrites(t *testing.T) {
 // The trimmer evicts uploaded segments before it deletes anything, and only those that it can read back. While the store is
 // down, it neither evicts them nor deletes other records in their place.
 func TestTrimmerEvictsUploadedSegmentsFirst(t *testing.T) {
+	//test:slow
 	options := []string{"log.retention.disk.percent=50", "remote.log.manager.copier.thread.pool.size=1"}
 	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		t, plain, w := c.t, c.addTopic(1, "remote.storage.enable=", "local.retention.bytes="), c.addTopic(1, "local.retention.bytes=")

@@ -32,6 +32,7 @@ func TestTieredLeaderRepairsLostFirstSegment(t *testing.T) {
 // All nodes go down while records are being deleted, uploaded and evicted, and one of them loses its first segment. It must
 // not take that for a deletion, which its followers would repeat if it became the leader.
 func TestLostFirstSegmentIsNotTakenForDeletion(t *testing.T) {
+	//test:slow
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
 			c.addTopic(3, "remote.upload.interval.ms=7000", fmt.Sprint("remote.storage.enable=", seed%2 == 0)).deletesRecords = true

@@ -160,7 +160,7 @@ func TestDeposedLeaderCompletesNoWaitingUpload(t *testing.T) {
 // Parallel uploads finish in any order, while the store misbehaves and their leaders fail. The manifests never have a
 // gap, and nothing of the abandoned uploads is left.
 func TestParallelUploadsSurviveRandomFaults(t *testing.T) {
-	//test:slow,race
+	//test:slow
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
 			var running atomic.Int32

@@ -148,6 +148,7 @@ func TestOnlyOneOfTwoEqualClustersKeepsWriting(t *testing.T) {
 
 // A cluster with a fixed id loses all its disks and is formatted again. What it left in the store stays fit for a restore.
 func TestNewClusterWithTheSameIDChangesNothing(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		defer c.stopAlone()
 		c.fill(c.addTopic(1), 20)

@@ -112,6 +112,7 @@ func (s *watchedStore) Get(ctx context.Context, key string, offset, limit int64)
 }
 
 func TestRemoteConcurrencySettings(t *testing.T) {
+	//test:slow
 	options := []string{"remote.log.manager.copier.thread.pool.size=2", "remote.log.reader.threads=3", "remote.log.reader.max.pending.tasks=2", "remote.fetch.max.wait.ms=1"}
 	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		t, n, watched := c.t, c.nodes[2], &watchedStore{Store: c.store}

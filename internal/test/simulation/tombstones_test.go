@@ -189,6 +189,7 @@ func TestMissedAbortMarkerLeavesNoOpenTransaction(t *testing.T) {
 
 // A slow follower finishes its rebuild although the leader has new tombstones to remove all the time.
 func TestSlowRebuildFinishes(t *testing.T) {
+	//test:slow
 	options := []string{"follower.replication.throttled.rate=1000", "replica.fetch.max.bytes=1000"}
 	withCompactedTopic(t, "isr", options, func(t *testing.T, c *Cluster, w *writer) {
 		must(t, w.configure("follower.replication.throttled.replicas", "*"))

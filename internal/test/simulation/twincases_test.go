@@ -83,6 +83,7 @@ func TestCutFromTheControllerAloneStopsNoWrites(t *testing.T) {
 
 // Node 4 is no voter, so it has to ask one address after another for the controller.
 func TestObserverStartsAlthoughDNSIsSlow(t *testing.T) {
+	//test:slow
 	s := twinSchedule{racks: "abcd", replicas: 3, minISR: 2, replicationMode: "isr", slowDNS: true}
 	s.faults = []twinFault{{twinBlackout, 2, 0, period{3 * time.Second, 5 * time.Second}}}
 	if o := s.run(t, seeds.One(t), true); len(o.defects) > 0 {

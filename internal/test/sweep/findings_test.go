@@ -46,6 +46,7 @@ func (c *cluster) startAndName(f file) error {
 }
 
 func TestDirectoryDeletedUnderLeader(t *testing.T) {
+	//test:slow
 	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
 		c.start(allNodes...)
 		if err := inOrder(c.awaitISR, func() error { return c.lead(0) }); err != nil {
@@ -95,6 +96,7 @@ func TestMetaPropertiesGainsChecksum(t *testing.T) {
 }
 
 func TestClusterKeyDeleted(t *testing.T) {
+	//test:slow
 	example(t, standardLoads.get(t, 0, secured), kill, func(c *cluster) error {
 		f := c.newest(1, "barnabas-cluster.key")
 		c.remove(f)
@@ -103,6 +105,7 @@ func TestClusterKeyDeleted(t *testing.T) {
 }
 
 func TestOwnerObjectDeleted(t *testing.T) {
+	//test:slow
 	example(t, standardLoads.get(t, 0, inSync), kill, func(c *cluster) error {
 		c.remove(c.newest(inBucket, "bucket/owners/owner"))
 		c.start(allNodes...)
