@@ -97,8 +97,8 @@ func (l *Logs) planLogs(runs []rfc46.Run) map[int]*entry {
 		r := &runs[i]
 		end, follows := ends[r.Partition]
 		ends[r.Partition] = r.End()
-		// An append to a shortened file would leave zeros, at which recovery cuts the log.
-		if x := l.continuedBy(r); x != nil && l.checkInPlace(x.Log) != nil {
+		// Recovery may take damage for a torn tail, and cut what follows it. An append to a shortened file leaves such damage.
+		if x := l.continuedBy(r); x != nil && (len(*x.holes.Load()) > 0 || l.checkInPlace(x.Log) != nil) {
 			x.abandoned = true
 		}
 		if err := cmp.Or(failed[r.Partition], l.checkRun(r)); err != nil {

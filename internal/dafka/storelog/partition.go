@@ -36,7 +36,7 @@ type piece struct {
 	first     model.Offset
 	stored    atomic.Int64                 // Records below this offset are stored.
 	newest    atomic.Int64                 // The greatest timestamp, or not positive if that is unknown.
-	abandoned bool                         // Its active segment was deleted or replaced. Only Append uses this.
+	abandoned bool                         // It is damaged, or its active segment was replaced. Only Append uses this.
 	holes     atomic.Pointer[rfc46.Ranges] // The offsets at which reads have found no intact record.
 }
 

@@ -154,3 +154,21 @@ func TestShortenedSegmentCostsNoLaterOne(t *testing.T) {
 	h.expectGaps(p, rfc46.Span(0, 10))
 	h.expect(p, 0, 10, 30)
 }
+
+// A copy of the directory has no valid recovery point, so it cuts a log at zeros.
+func TestRecordsThatFollowDamageSurviveACopy(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
+	h.append(run(p, 0, 10))
+	size := h.find(p).Bytes()
+	h.append(run(p, 10, 10))
+	h.restart()
+	f, err := h.mem.OpenWrite("/store/a-0/" + commitlog.FileName(0, ".log"))
+	h.ok(err)
+	_, err = f.WriteAt(make([]byte, h.find(p).Bytes()-size), size)
+	h.ok(errors.Join(err, f.Close()))
+	h.wait(scrubPause)
+	h.append(run(p, 20, 10))
+	backup := h.mem.KillClone()
+	backup.MarkAsCopy()
+	h.reopenOn(backup).expectGaps(p, rfc46.Span(10, 20))
+}
