@@ -79,6 +79,9 @@ func (f *fetcher) awaited(c *cursor) Members {
 // have answered the latest fetch. One early report is not enough, because its sender may have been misidentified or may
 // have left.
 func (f *fetcher) shouldSkip(now time.Time, c *cursor) bool {
+	if f.awaitsStores && len(c.gap.lackedBy) > 0 && c.sent.Before(c.gap.until) {
+		return false // A store may have got the record since it responded, so all are asked once more.
+	}
 	return !now.Before(c.gap.until) && f.isPassable(c)
 }
 

@@ -31,6 +31,7 @@ type producer struct {
 	disk, backup  *vfs.Mem // Nil unless it is durable.
 	syncs         bool
 	backupAddress string
+	backupExcuses bool
 	backupEnd     uint64
 	outbox        *outbox.Outbox
 }
@@ -144,6 +145,7 @@ func (p *producer) backUpOrRestore() {
 	case p.disk == nil:
 	case p.backup == nil:
 		p.backup, p.backupAddress, p.backupEnd = p.disk.KillClone(), p.Address, p.machine.Next()
+		p.backupExcuses = len(p.machine.Confirmation().Excused) > 0
 	case !w.destroys && w.retention == 0 && p.Address == p.backupAddress:
 		p.rollBackVolume()
 	default:
@@ -154,9 +156,10 @@ func (p *producer) backUpOrRestore() {
 	}
 }
 
-// rollBackVolume returns to the snapshot once a later record has been acknowledged, whichever stores are down.
+// rollBackVolume returns to the snapshot once a later record has been acknowledged, whichever stores are down. It leaves
+// out the rollbacks that the producer can miss, which docs/dafka.md lists.
 func (p *producer) rollBackVolume() {
-	if p.machine.First() > p.backupEnd {
+	if p.machine.First() > p.backupEnd && !p.backupExcuses {
 		p.crash()
 		p.disk, p.backup, p.w.rolledBack[p.Address] = p.backup, nil, true
 		p.disk.Remount()

@@ -163,11 +163,12 @@ func (w *simulation) alternateStores(first *store, p *producer) {
 			}
 		}
 		pick(w, w.consumers).stopOrStart()
-		if p.backUpOrRestore(); p.node == nil {
+		if pick(w, []func(){p.backUpOrRestore, p.backUpOrRestore, p.crash})(); p.node == nil {
 			p.start()
 		}
 		p.publish()
 		w.runQuietly(4 * gapTimeout)
+		p.restartIfDone()
 	}
 }
 
