@@ -115,6 +115,7 @@ func TestClusterRecover(t *testing.T) {
 
 // Controller-only nodes appear with their role, and can be removed once they are down.
 func TestDedicatedControllersAreShownAndRemoved(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	first := serveProcess(t, t.Cleanup, t.TempDir(), "-o", "process.roles=controller", "--node-id", "1")
 	var stop func()

@@ -57,6 +57,7 @@ func mustFail(t *testing.T, address, line, want string) {
 }
 
 func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	nodes := barnabastest.Cluster(t, 3, outlastStalls)
 	at := nodes[0].Address()
@@ -154,6 +155,7 @@ func TestRemoveFormerControllerKeepsQuorumSize(t *testing.T) {
 }
 
 func TestLoweringRedundancyWarns(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	nodes := barnabastest.Cluster(t, 3, outlastStalls)
 	at := nodes[0].Address()

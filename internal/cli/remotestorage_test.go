@@ -80,6 +80,7 @@ func (b *tieredBroker) must(err error) {
 }
 
 func TestLogCommandsReadRemoteStorage(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	b := startTieredBroker(t)
 	b.upload("one", " 1 record,")

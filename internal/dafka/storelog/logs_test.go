@@ -309,6 +309,7 @@ func TestFailedSyncIsNotAcknowledged(t *testing.T) {
 
 // Time and size retention advance the log start offset and notify watchers.
 func TestRetentionAdvancesLogStartOffset(t *testing.T) {
+	//test:slow
 	for name, o := range map[string]Options{"age": {Age: time.Hour}, "bytes": {Bytes: 64 << 10}, "percent": {DiskPercent: 50}} {
 		t.Run(name, func(t *testing.T) {
 			o.SegmentBytes, o.Sync = 16<<10, true

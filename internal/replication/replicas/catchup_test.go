@@ -63,6 +63,7 @@ func TestCatchUpUsesSeparateFetcher(t *testing.T) {
 
 // Without any throttle, the schedulers pace both the leader's reads and the new replica's writes.
 func TestCatchUpIsScheduledOnBothDisks(t *testing.T) {
+	//test:slow
 	const records, size = 16, 500_000
 	for _, durability := range []string{"fsync", "os"} {
 		t.Run(durability, func(t *testing.T) {

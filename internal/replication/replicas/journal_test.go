@@ -197,6 +197,7 @@ func TestEmptyNodeHasNoJournal(t *testing.T) {
 // Under load the files are reused within the disk's share, without being read and without a sync of the file system, and a
 // power failure loses nothing. If the writeback does not keep up, the flusher does its work.
 func TestJournalIsRecycled(t *testing.T) {
+	//test:slow
 	const capacity = 256 << 20
 	for _, keepsUp := range []bool{true, false} {
 		w, mem := &journalFixture{fixture: newFixture(t, nil)}, vfs.NewMem()

@@ -56,6 +56,7 @@ func TestFetcherCount(t *testing.T) {
 
 // Only heavy load gets more fetchers, and only if they can connect. They end a while after the load.
 func TestFetcherCountFollowsLoad(t *testing.T) {
+	//test:slow
 	const partitions = 24
 	withCluster(t, 2, func(c *testCluster) {
 		c.create("x", partitions, nil)

@@ -380,6 +380,7 @@ func TestRestoredStrayKeepsKafkaCheckpoints(t *testing.T) {
 // Kafka and earlier releases rename a log to -stray without storing its checkpoints. The restore truncates a torn tail
 // of such a log, but no intact batch after a corrupt one.
 func TestStrayWithoutCheckpointsKeepsIntactBatches(t *testing.T) {
+	//test:slow
 	const first = "/a/x-0/00000000000000000000.log"
 	f := func(name, segmentBytes string, want model.Offset, damage func(w *fixture)) {
 		t.Run(name, func(t *testing.T) {

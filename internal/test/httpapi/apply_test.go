@@ -93,6 +93,7 @@ func randomFile(t *testing.T, rng *rand.Rand, round int) *apply.File {
 
 // From any state, apply reaches the one in the file, even if it is interrupted after every step.
 func TestApplyReachesRandomStates(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	c := startCluster(t, 3, secured...)
 	bystander := admin.ACL{Resource: admin.ACLResourceTopic, Name: "other", Principal: "User:t2", Host: "*", Operation: admin.ACLOperationRead}

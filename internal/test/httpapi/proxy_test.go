@@ -20,6 +20,7 @@ import (
 
 // The proxy ends TLS, serves only /ops/kafka, replaces the Host header, and adds no header.
 func TestBehindProxyWithPathPrefix(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	const prefix = "/ops/kafka"
 	var node atomic.Pointer[url.URL]

@@ -103,6 +103,7 @@ func (c *testCluster) deleteAndCompact(reader *testNode) {
 }
 
 func TestSchemaIDIsNotReusedAfterCompactionAndRestart(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	dir := "log.dirs=" + t.TempDir()
 	c := startCluster(t, 1, dir, "log.cleaner.backoff.ms=10")
@@ -114,6 +115,7 @@ func TestSchemaIDIsNotReusedAfterCompactionAndRestart(t *testing.T) {
 }
 
 func TestIdleNodeDoesNotMissCompactedTombstones(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	c := startCluster(t, 2, "log.cleaner.backoff.ms=10")
 	c.deleteAndCompact(c.nodes[1])
