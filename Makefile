@@ -38,7 +38,7 @@ except     = $$($(GO) list $(PKG) | grep -v -x $(addprefix -e $(MODULE)/,$(1:./%
 
 # Releases need -trimpath, and debug information costs a fifth of the compiler's time. Using the same flags everywhere
 # lets all targets share one build cache. For a debugger, use "go build".
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=$(MODULE)/...=-dwarf=false -ldflags=-w
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false -ldflags=-w
 
 .PHONY: help barnabas run cluster build static release test test-all test-long repeat test-stress test-platforms fuzz lint check \
 	bench bench-compare bench-degraded bench-overload golden record-kafka generate clean
