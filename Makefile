@@ -102,11 +102,10 @@ TEST_SKIP = $(call marked,slow)
 # One report at the end names every test that skipped itself.
 test: $(REPORT) bin/go.work
 	@{ $(TEST) -p 4 -skip '$(TEST_SKIP)' $(TEST_PKG) $(FAILED); \
-	$(SHARED) $(TEST) $(OBSERVERS:%=./%/...) $(FAILED); \
-	(cd tools && $(TEST) -skip '$(TEST_SKIP)' ./...) $(FAILED); } 2>&1 | $(REPORT)
+	$(SHARED) $(TEST) $(OBSERVERS:%=./%/...) $(FAILED); } 2>&1 | $(REPORT)
 
 test-all:
-	@$(STAGES) -k -j 1 test-rest test-simulated test-alone test-overlapping
+	@$(STAGES) -k -j 1 test-rest test-simulated test-tools test-alone test-overlapping
 
 test-long:
 	@$(STAGES) -k -j 1 long-combinations long-twins long-model long-mutants long-worlds long-rounds race-simulated race-rest RACE_SAMPLE=. RACE_SKIP=norace

@@ -12,7 +12,7 @@ LONGEST = compat/released compat/access deploy/manual clients/thirdparty compat/
 # A range of seeds that no earlier run has used.
 newSeeds = $(shell now=$$(date +%s); echo $${now}0001-$${now}$(1))
 
-.PHONY: test-rest test-simulated test-alone test-overlapping long-combinations long-twins long-model long-mutants long-worlds long-rounds \
+.PHONY: test-rest test-simulated test-tools test-alone test-overlapping long-combinations long-twins long-model long-mutants long-worlds long-rounds \
 	race-build race-simulated race-rest vet cross staticcheck fmt tidy actionlint govulncheck
 
 # The two halves of test, with the slow tests. The second runs in virtual time, so CI can run it beside other tests.
@@ -23,6 +23,9 @@ test-rest: test
 test-simulated: $(REPORT)
 	@{ $(TEST) -skip '$(call marked,thorough)' $(SIMULATED) $(FAILED); \
 	BARNABAS_WORLDS=1 $(TEST) -run '$(call marked,thorough)' $(SIMULATED) ./internal/kraft/election $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=1
+
+test-tools: $(REPORT)
+	@{ (cd tools && $(TEST) ./...) $(FAILED); } 2>&1 | $(REPORT)
 
 test-alone: $(REPORT) bin/go.work
 	@{ ($(BLACK_BOX) $(ALONE:%=./%)) $(FAILED); } 2>&1 | $(REPORT)

@@ -23,7 +23,7 @@ import (
 // A node uploads and reads back more than its cache holds, with each kind of store and credentials. The servers are on
 // loopback, so the test runs in real time.
 func TestRemoteStorageSettings(t *testing.T) {
-	//test:norace
+	//test:slow,norace
 	const secret = "the-secret"
 	backend := s3mem.New()
 	if err := backend.CreateBucket("bucket"); err != nil {

@@ -56,7 +56,7 @@ type migration struct {
 // TestMigrationsAgainstAModel writes and deletes records, and changes offsets, settings and ACLs on both sides,
 // between pauses, kills, promotions of single topics, failovers and failbacks.
 func TestMigrationsAgainstAModel(t *testing.T) {
-	//test:race
+	//test:slow,race
 	for seed := range seeds.Each(t, 10) {
 		l := layout{seed: seed, sourceSettings: append([]string{"offsets.retention.minutes=1000"}, authorizer...)}
 		if l.targetSettings = l.sourceSettings; seed%4 == 0 { // Three nodes take several times as long.

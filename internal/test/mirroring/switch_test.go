@@ -64,6 +64,7 @@ func TestPromotedTopicIsNotMirroredAgain(t *testing.T) {
 
 // The undeleted log still has the source's producers, whose ids collide with local ones.
 func TestUndeleteOfAPromotedTopic(t *testing.T) {
+	//test:slow
 	for name, deletesMirror := range map[string]bool{"orders": true, "renamed": false} {
 		layout{targetNodes: 3, targetSettings: []string{"deleted.topic.retention.ms=3600000"}}.run(t, func(t *testing.T, source, target *site) {
 			mirrorOrders(source, target)

@@ -309,6 +309,7 @@ func TestDamageWithoutOtherReplica(t *testing.T) {
 
 // One follower has deleted the batch that is damaged on the leader. The other is empty, and cannot fetch until the repair ends.
 func TestEmptyReplicaDoesNotBlockARepair(t *testing.T) {
+	//test:slow
 	withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, w *writer) {
 		w.fillSegments(t)
 		time.Sleep(10 * time.Second)

@@ -214,6 +214,7 @@ func TestFailureDetectionSettings(t *testing.T) {
 }
 
 func TestLeaderRebalanceSettingInBothLayouts(t *testing.T) {
+	//test:slow
 	inBothLayouts(t, []string{"leader.imbalance.check.interval.seconds=10"}, func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 3, nil)
 		must(t, c.nodes[2].stop())
@@ -298,6 +299,7 @@ func TestRetentionSettingsOnBrokers(t *testing.T) {
 
 // Every broker enforces SASL and ACLs, and so does the controller for forwarded requests.
 func TestSecuritySettingsInBothLayouts(t *testing.T) {
+	//test:slow
 	authorizer := []string{"authorizer.class.name=" + config.StandardAuthorizer, "super.users=User:ANONYMOUS;User:admin"}
 	inBothLayouts(t, authorizer, func(t *testing.T, c *Cluster) {
 		c.addPlainWriter(t, 1, nil)

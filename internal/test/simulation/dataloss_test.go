@@ -320,6 +320,7 @@ func TestReplacedNodeReturnsAfterTopicDeletion(t *testing.T) {
 // A node with a new disk waits for the other nodes, however long they take. It then waits for the session of its old
 // incarnation to expire.
 func TestWipedNodeStartsFirst(t *testing.T) {
+	//test:slow
 	withReplicatedTopic(t, 3, 1, map[string]string{}, nil, func(c *Cluster, w *writer) {
 		must(t, w.produceAll(2), stopAll(c.nodes, powerCut), c.loseData(c.nodes[2], wipeDisk, nil))
 		must(t, c.startAll(time.Minute, c.nodes[2], c.nodes[0], c.nodes[1]))

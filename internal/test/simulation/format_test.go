@@ -149,6 +149,7 @@ func TestStandaloneFormatStartsOneCluster(t *testing.T) {
 // Static voters form one cluster no matter where a crash interrupts their first start. A formatted broker that
 // starts before them is not mistaken for that cluster. A voter whose disk is formatted again rejoins the cluster.
 func TestStaticVotersSurviveCrashes(t *testing.T) {
+	//test:slow
 	for seed := range seeds.Each(t, 10) {
 		withNetwork(t, func(t *testing.T, c *Cluster) {
 			for i := range 3 {

@@ -119,6 +119,7 @@ func TestInSyncProbeIgnoresWhatARestartDidNotCause(t *testing.T) {
 // A voter with a new disk reports in sync only when the new directory has replaced the old one in the quorum. The
 // next voter can then be stopped.
 func TestInSyncProbeWaitsForTheVote(t *testing.T) {
+	//test:slow
 	// The downtime decides how long the quorum has two voters, between the removal and the addition.
 	for downtime := range 3 {
 		replaceDiskAndStopNextVoter(t, time.Duration(downtime)*time.Second)

@@ -254,6 +254,7 @@ func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *
 // coordinator must then stop returning offsets, or a consumer would read records twice. Its followers keep fetching
 // from it until the failover.
 func TestIsolatedCoordinatorReturnsNoStaleOffsets(t *testing.T) {
+	//test:slow
 	withGroupOn(t, func(controller int32) []int32 { return []int32{5, controller%3 + 1} }, func(c *Cluster, w *writer, controller *node) {
 		old := c.nodes[3]
 		between := link{old.name, controller.name}

@@ -218,6 +218,7 @@ func (c *Cluster) expectNoMetadataLogForClients(t *testing.T) {
 // If controller.quorum.voters lists two voters, the quorum stays at two. The third node has only a client listener,
 // and replicates over the client listeners of the other two.
 func TestTwoConfiguredVotersStayTwo(t *testing.T) {
+	//test:slow
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		for _, roles := range []string{"broker,controller", "broker,controller", "broker"} {
 			listeners := "listeners=PLAINTEXT://kafka-{N}:9092,CONTROLLER://kafka-{N}:9093"
@@ -287,6 +288,7 @@ func TestVonnegutChainOfTwoReplicasWorks(t *testing.T) {
 // A broker's offsets.topic.replication.factor of 1 stays in effect, although its separate controller has the default
 // of 3.
 func TestUnreplicatedOffsetsTopicSetting(t *testing.T) {
+	//test:slow
 	withBrokerSettings(t, onEveryBroker("offsets.topic.replication.factor=1"), func(t *testing.T, c *Cluster) {
 		request[*wire.FindCoordinatorResponse](t, c, 1, &wire.FindCoordinatorRequest{CoordinatorKeys: []string{"key"}})
 		time.Sleep(time.Minute)

@@ -36,6 +36,7 @@ func withSecondListener(t *testing.T, protocol string, settings func(*testing.T)
 }
 
 func TestTLSSettingsOnEveryBroker(t *testing.T) {
+	//test:slow
 	load := func(name string) []tls.Certificate {
 		pair, err := tls.LoadX509KeyPair(testCertificates+name, testCertificates+name)
 		must(t, err)

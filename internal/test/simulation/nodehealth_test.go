@@ -141,6 +141,7 @@ func TestSilentNodeIsReplacedBeforeItsSessionExpires(t *testing.T) {
 }
 
 func TestWritesResumeAfterARackIsKilled(t *testing.T) {
+	//test:slow
 	healthSetup{racks: "abcabc"}.run(t, func(h *healthRun) {
 		h.startLoad(h.first)
 		h.inject(down(kill), h.nodes[1], h.nodes[4])
@@ -286,6 +287,7 @@ func TestDemotionOutlastsTheLoadAndTheController(t *testing.T) {
 }
 
 func TestBalancerMovesNothingToADemotedNode(t *testing.T) {
+	//test:slow
 	withRacks(t, "- - -", []string{"cluster.balancer.delay.ms=5000"}, func(o *operator) {
 		o.create(admin.NewTopic{Name: "t", Partitions: 20})
 		o.addNode("-")
@@ -348,6 +350,7 @@ func TestLeaderWithAHungDiskRejectsWrites(t *testing.T) {
 
 // Each seed slows down a node by a factor of 2 to 1,000, steadily or on and off, and may add a fault on another node.
 func TestRandomSlowdowns(t *testing.T) {
+	//test:slow
 	seeds.Run(t, 10, func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 57))
 		topic := map[string]string{"replication.mode": oneOf(rng, "isr", "chain")}

@@ -50,6 +50,7 @@ func TestCorruptLeaderEpochAfterCrash(t *testing.T) {
 // deleted records back. After truncating, the replica learns the new log start offset and joins the ISR, although no
 // records arrive.
 func TestLongerLogDoesNotUndoDeleteRecords(t *testing.T) {
+	//test:slow
 	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		must(t, stopAll(replicas[1:], stop)) // After a crash, they would wait for the first replica to confirm their logs.
 		w.produceUnreplicated(t, replicas[0].address())

@@ -50,7 +50,7 @@ type confirmation struct {
 // While nodes crash, lose power and are cut off, three members work on a topic whose old records are being deleted.
 // Each node is in turn the group coordinator, the share coordinator and the leader of a partition.
 func TestShareGroupUnderFaults(t *testing.T) {
-	//test:race
+	//test:slow,race
 	for seed := range seeds.Each(t, 20) {
 		synctest.Test(t, func(t *testing.T) {
 			c := &Cluster{seed: seed, rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed)}

@@ -578,6 +578,7 @@ func TestDisablingAndDeletingRemoveTheObjects(t *testing.T) {
 
 // Tiering needs remote.storage.url on every node. A node of an older release registers like one without it.
 func TestTieringNeedsEveryNode(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, w, n := c.t, c.addTopic(1, "remote.storage.enable=", "local.retention.bytes="), c.nodes[2]
 		with, lacking := n.options, slices.DeleteFunc(slices.Clone(n.options), func(o string) bool { return strings.HasPrefix(o, "remote.storage.url") })

@@ -197,6 +197,7 @@ func TestRetentionIsNotTakenForMissingObjects(t *testing.T) {
 // A follower is down while retention deletes objects, and lists the bucket before it learns the new log start offset. It
 // must still know which of its segments are uploaded, because it never looks again if uploads are disabled.
 func TestFollowerKeepsUploadedRangeAfterMissedRetention(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1, "local.retention.bytes=", "retention.ms=120000")
 		c.fill(w, 20)

@@ -74,6 +74,7 @@ func TestLeaderThatIsCutOffWithTheControllerStopsAcknowledging(t *testing.T) {
 
 // Nodes 1 and 3 share no partition, and each partition needs both of its replicas.
 func TestCutFromTheControllerAloneStopsNoWrites(t *testing.T) {
+	//test:slow
 	s := twinSchedule{racks: "abca", replicas: 2, minISR: 2, replicationMode: "isr", placesDescending: true}
 	s.faults = []twinFault{{twinOneLink, 2, 0, period{3 * time.Second, 9500 * time.Millisecond}}}
 	if o := s.run(t, seeds.One(t), true); len(o.producers[acksAllProducer].pauses) > 0 {

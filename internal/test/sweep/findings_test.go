@@ -83,6 +83,7 @@ func TestWrongValueInIdentityFile(t *testing.T) {
 }
 
 func TestMetaPropertiesGainsChecksum(t *testing.T) {
+	//test:slow
 	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
 		f := file{0, path.Join(dataDir, datadir.MetaFile)}
 		want, _ := c.current().read(f)
@@ -170,6 +171,7 @@ func TestDamageHidesStartOfEpoch(t *testing.T) {
 
 // The aborted transaction begins in the bucket, and its marker is in a local segment.
 func TestAbortedTransactionBeginsInBucket(t *testing.T) {
+	//test:slow
 	l := load(t, 1, func(c *cluster, _ *loaded) error {
 		events := replicated("events", true, 1, tier, "local.retention.bytes=1")
 		add := func(value string) func() error {

@@ -63,6 +63,7 @@ func goroutines() (n int) {
 
 // A thousand partitions on three nodes cost one goroutine for each connection, plus a constant few.
 func TestManyPartitionsOfThreeNodes(t *testing.T) {
+	//test:slow
 	nodes := barnabastest.Cluster(t, 3, "default.replication.factor=1")
 	m := dial(t, nodes[0].Address())
 	topic := createUniqueTopic(t, m, "a", 1000)
