@@ -3,6 +3,7 @@ package broker
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -74,6 +75,11 @@ func TestRevokedClientsAreDisconnected(t *testing.T) {
 		time.Sleep(firstOutageCheck + outageCheckInterval)
 		expect("damaged and expired list", w.dialWith(tlsAddress, tlsClient(olga)), false)
 		expect("other client with an expired list", w.dialWith(tlsAddress, tlsClient(hans)), true)
+		for _, want := range []string{`{revocation-list-stale the revocation list of "CN=office" on listener SSL`, "{revocation-list-stale listener SSL of node 1 has rejected"} {
+			if got := fmt.Sprint(w.b.findings()); !strings.Contains(got, want) {
+				w.t.Errorf("the findings %s lack %s", got, want)
+			}
+		}
 
 		testca.Replace(t, w.b.config.TLS("SSL").Keystore, []byte("damaged"))
 		testca.Replace(t, file, ca.Revoke(office))
