@@ -67,6 +67,8 @@ type Options struct {
 	OnWait func(what string)
 	// CPU is [lifecycle.Options.CPU].
 	CPU *cgroup.CPUMonitor
+	// OpenFiles returns the number of the process's open file descriptors, and their limit. It may be nil.
+	OpenFiles func() (open, limit int)
 	// IsEmbedded means that the node serves a real network from within another program.
 	IsEmbedded bool
 	// RenameStrays is [replicas.Options.RenameStrays].

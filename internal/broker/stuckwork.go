@@ -20,14 +20,19 @@ const (
 	lateTransactionPadding = 5 * time.Minute
 	// maxCompactionDelay is the limit of the alert BarnabasCompactionLate.
 	maxCompactionDelay = time.Hour
+	// compactionStallTimeout is far longer than a throttled pass waits between two buffers.
+	compactionStallTimeout = time.Minute
 )
 
-// findStuckWork looks for background work that needs an operator, until ctx ends. Heartbeats use its last result, because
+// findStuckWork looks for work that cannot continue without an operator, until ctx ends. Heartbeats use its last result, because
 // it may wait for a partition's lock.
 func (b *Broker) findStuckWork(ctx context.Context) {
 	var transactions openTransactions
+	var compaction progress
+	var accepts acceptWaits
 	for backoff.Sleep(ctx, stuckWorkInterval) {
-		b.stuckWork.Store(new(slices.Concat(b.checkCleanup(), b.checkMirrors(), b.checkTransactions(&transactions))))
+		b.stuckWork.Store(new(slices.Concat(
+			b.checkCleanup(&compaction), b.checkMirrors(), b.checkTransactions(&transactions), b.checkListeners(&accepts), b.checkOpenFiles())))
 	}
 }
 
@@ -35,8 +40,29 @@ func nodeFinding(kind health.Kind, remedy, format string, args ...any) health.No
 	return health.NodeFinding{Kind: kind, Remedy: remedy, Text: fmt.Sprintf(format, args...)}
 }
 
-func (b *Broker) checkCleanup() (found []health.NodeFinding) {
+// progress times how long a busy task's counter has not moved.
+type progress struct {
+	done  uint64
+	since time.Time // Zero while the task is idle.
+}
+
+func (p *progress) stalledFor(isBusy bool, done uint64, now time.Time) time.Duration {
+	if !isBusy {
+		*p = progress{}
+		return 0
+	}
+	if p.since.IsZero() || done != p.done {
+		*p = progress{done, now}
+	}
+	return now.Sub(p.since)
+}
+
+func (b *Broker) checkCleanup(compaction *progress) (found []health.NodeFinding) {
 	cleaner := b.Replicas().CleanerStats()
+	if d := compaction.stalledFor(cleaner.Busy.Load() > 0, cleaner.BytesMoved.Load(), time.Now()); d >= compactionStallTimeout {
+		found = append(found, nodeFinding(health.CompactionStalled, "raise log.cleaner.io.max.bytes.per.second, or check the disk",
+			"compaction on node %d has made no progress for %s", b.NodeID(), phrase.Duration(d)))
+	}
 	if n := cleaner.Uncleanable.Load(); n > 0 {
 		found = append(found, nodeFinding(health.CompactionFails, "its log names them and the error",
 			"node %d cannot compact %s", b.NodeID(), phrase.Count(int(n), "partition")))
@@ -59,6 +85,10 @@ func (b *Broker) checkMirrors() (found []health.NodeFinding) {
 			found = append(found, nodeFinding(health.MirrorFailed, remedy+m.Mirror,
 				"mirror %s has %s on node %d", m.Mirror, phrase.Count(m.Failed, "failed partition"), b.NodeID()))
 		}
+		if m.LagSeconds > health.MaxMirrorLagSeconds {
+			found = append(found, nodeFinding(health.MirrorLags, "unless this is the first copy, "+remedy+m.Mirror,
+				"mirror %s is %s behind its source on node %d", m.Mirror, phrase.Duration(time.Duration(m.LagSeconds)*time.Second), b.NodeID()))
+		}
 	}
 	for _, m := range b.mirrors.Stats() {
 		if m.Errors > 0 {
@@ -66,6 +96,47 @@ func (b *Broker) checkMirrors() (found []health.NodeFinding) {
 		}
 	}
 	return found
+}
+
+// acceptWaits has each listener's total wait at the last check.
+type acceptWaits map[string]time.Duration
+
+// update returns the listeners whose new connections have waited for most of the time since the last check.
+func (w *acceptWaits) update(totals acceptWaits) (blocked []string) {
+	for name, total := range totals {
+		if total-(*w)[name] > stuckWorkInterval/2 {
+			blocked = append(blocked, name)
+		}
+	}
+	*w = totals
+	slices.Sort(blocked)
+	return blocked
+}
+
+func (b *Broker) checkListeners(waits *acceptWaits) (found []health.NodeFinding) {
+	totals := acceptWaits{}
+	for name, s := range b.listeners.servers() {
+		totals[name] = s.Stats().AcceptWait()
+	}
+	for _, name := range waits.update(totals) {
+		found = append(found, nodeFinding(health.ConnectionsWait, "raise the limit, or "+findConnectionsRemedy,
+			"new connections to listener %s of node %d wait at max.connections or max.connection.creation.rate", name, b.NodeID()))
+	}
+	return found
+}
+
+const findConnectionsRemedy = "find the client with: barnabas top clients --sort conns"
+
+func (b *Broker) checkOpenFiles() []health.NodeFinding {
+	if b.opts.OpenFiles == nil {
+		return nil
+	}
+	open, limit := b.opts.OpenFiles()
+	if 100*float64(open) <= health.MaxOpenFilesPercent*float64(limit) {
+		return nil
+	}
+	return []health.NodeFinding{nodeFinding(health.FilesShort, "raise LimitNOFILE of its service, or "+findConnectionsRemedy,
+		"node %d has %d open files, and its limit is %d", b.NodeID(), open, limit)}
 }
 
 // openTransactions times the oldest open transaction of each partition. Their records' timestamps would not do, because a

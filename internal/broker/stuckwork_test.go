@@ -22,3 +22,32 @@ func TestOnlyATransactionThatStaysOpenHangs(t *testing.T) {
 	f(21, map[model.Partition]model.Offset{stuck: 0, busy: 9}, "[stuck-0]")
 	f(22, map[model.Partition]model.Offset{busy: 9}, "[]")
 }
+
+func TestOnlyABusyTaskWithoutProgressIsStalled(t *testing.T) {
+	var p progress
+	f := func(second int64, isBusy bool, done uint64, want time.Duration) {
+		t.Helper()
+		if got := p.stalledFor(isBusy, done, time.Unix(second, 0)); got != want {
+			t.Errorf("after %d s, it is stalled for %v, want %v", second, got, want)
+		}
+	}
+	f(0, false, 0, 0)
+	f(100, true, 0, 0)
+	f(160, true, 0, time.Minute)
+	f(165, true, 1, 0)
+	f(170, false, 1, 0)
+	f(300, true, 1, 0)
+}
+
+func TestOnlyRecentWaitsBlockAListener(t *testing.T) {
+	var waits acceptWaits
+	f := func(full, busy time.Duration, want string) {
+		t.Helper()
+		if got := waits.update(acceptWaits{"FULL": full, "BUSY": busy}); fmt.Sprint(got) != want {
+			t.Errorf("with the totals %v and %v, %v are blocked, want %s", full, busy, got, want)
+		}
+	}
+	f(0, 2*time.Second, "[]")
+	f(stuckWorkInterval, 4*time.Second, "[FULL]")
+	f(stuckWorkInterval, 6*time.Second, "[]")
+}

@@ -258,7 +258,7 @@ func (f *Flags) runBroker(cmd *cobra.Command, settings loaded, definitions *appl
 		Config:         cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.renameStrayLogs, Alive: service.Alive, Abort: stopping,
 		// A script may start the other nodes only after "systemctl start" has returned for this one.
 		OnWait: func(what string) { service.Started("waiting for " + what) },
-		CPU:    &cpu,
+		CPU:    &cpu, OpenFiles: process.OpenFiles,
 	}
 	b, err := startUnlessStopped(stopping, log, func() (*broker.Broker, error) { return broker.Start(options) })
 	if errors.Is(err, broker.ErrAborted) {

@@ -74,7 +74,7 @@ func (c *scrape) analyzeSurvival(image *metadata.Image) *survival.Report {
 	}
 	for _, v := range voters {
 		if image.Broker(v.ID) == nil {
-			nodes = append(nodes, planner.Node{ID: v.ID, Rack: image.Rack(v.ID), Down: c.now().Sub(v.LastFetch) > maxVoterLag, Voter: true, ControllerOnly: true})
+			nodes = append(nodes, planner.Node{ID: v.ID, Rack: image.Rack(v.ID), Down: c.now().Sub(v.LastFetch) > health.MaxVoterLag, Voter: true, ControllerOnly: true})
 		}
 	}
 	a, byDefault := survival.New(nodes), c.ConfigFor(image).Topic.MinISR

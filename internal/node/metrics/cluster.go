@@ -1,8 +1,6 @@
 package metrics
 
 import (
-	"time"
-
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
@@ -64,13 +62,10 @@ func (c *scrape) collectCluster(s sink) {
 	s.gauge("metadata_chain_partitions", int64(h.roles.Tail), metadata.Tail)
 }
 
-// maxVoterLag is many times the interval at which an idle voter fetches.
-const maxVoterLag = 10 * time.Second
-
 func (c *scrape) collectVoters(s sink) {
 	status, lagging := c.Quorum.Status(), int64(0)
 	for _, v := range status.Voters {
-		lagging += boolToInt(status.Leader == c.Dirs.NodeID() && c.now().Sub(v.LastCaughtUp) > maxVoterLag)
+		lagging += boolToInt(status.Leader == c.Dirs.NodeID() && c.now().Sub(v.LastCaughtUp) > health.MaxVoterLag)
 	}
 	s.gauge("metadata_voters", int64(len(status.Voters)))
 	s.gauge("metadata_lagging_voters", lagging)

@@ -2,10 +2,12 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 )
 
 // clockStart is an instant on both the wall clock and the monotonic clock.
@@ -76,9 +78,10 @@ func (d *doctor) checkOpenFiles(local []*brokerNode) {
 	}
 	for _, n := range local {
 		open, limit := n.OpenFiles, n.MaxOpenFiles
+		isReported := slices.ContainsFunc(d.findings, func(f Finding) bool { return f.Kind == health.FilesShort && f.Check == fmt.Sprint("node ", n.ID) })
 		switch {
-		case limit <= 0:
-		case open > limit/5*4:
+		case limit <= 0 || isReported:
+		case open > limit/100*health.MaxOpenFilesPercent: // An earlier release does not report it, and no node does without a controller.
 			d.change(check, "raise LimitNOFILE of the broker's service, and look for clients that do not close connections: barnabas top clients --sort conns", "node %d has %d open of %d", n.ID, open, limit)
 		default:
 			d.ok(check, "node %d has %d open of %d", n.ID, open, limit)

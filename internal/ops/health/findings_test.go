@@ -1,14 +1,17 @@
 package health
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 func readFromRoot(t *testing.T, file string) string {
@@ -31,8 +34,14 @@ func TestKindsAgreeWithAlertsAndRunbooks(t *testing.T) {
 			t.Errorf("%s: the alert %s is missing, or has another runbook", k.Kind, k.Alert)
 		}
 	}
-	if limit := fmt.Sprint("barnabas_datadir_used_ratio > ", AlmostFullPercent/100.0, " "); !strings.Contains(alerts, limit) {
-		t.Errorf("the alerts lack %q", limit)
+	for _, limit := range []string{
+		fmt.Sprint("barnabas_datadir_used_ratio > ", AlmostFullPercent/100.0, " "),
+		fmt.Sprint("barnabas_mirror_lag_seconds > ", MaxMirrorLagSeconds, "\n"),
+		fmt.Sprint(`process_max_fds{job=~"barnabas.*"} > `, MaxOpenFilesPercent/100.0, "\n"),
+	} {
+		if !strings.Contains(alerts, limit) {
+			t.Errorf("the alerts lack %q", limit)
+		}
 	}
 	severities := []Severity{Problem, Warning, Notice, Info}
 	if !slices.IsSortedFunc(Kinds(), func(a, b KindInfo) int {
@@ -40,6 +49,58 @@ func TestKindsAgreeWithAlertsAndRunbooks(t *testing.T) {
 	}) {
 		t.Error("the kinds are not sorted by severity")
 	}
+}
+
+func TestEachAlertHasAFindingOrAReason(t *testing.T) {
+	const page, heading = "docs/operating/observability.md", "## Alerts without a finding"
+	_, section, _ := strings.Cut(readFromRoot(t, page), heading)
+	section, _, _ = strings.Cut(section, "\n## ")
+	listed := map[string]bool{}
+	for _, m := range regexp.MustCompile("`(Barnabas\\w+)`").FindAllStringSubmatch(section, -1) {
+		listed[m[1]] = true
+	}
+	for _, m := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(readFromRoot(t, "deploy/alerts.yml"), -1) {
+		alert := m[1]
+		if slices.ContainsFunc(Kinds(), func(k KindInfo) bool { return k.Alert == alert }) == listed[alert] {
+			t.Errorf("%s needs either a kind of finding or a row under %q in %s, but not both", alert, heading, page)
+		}
+		delete(listed, alert)
+	}
+	for alert := range listed {
+		t.Errorf("%s lists %s, which does not exist", page, alert)
+	}
+}
+
+// quorumBroker responds to DescribeQuorum with the times at which voters 1 and up have caught up. The first is the leader.
+type quorumBroker []int64
+
+func (b quorumBroker) Do(context.Context, wire.Request) (wire.Response, error) {
+	r := wire.NewDescribeQuorumResponse()
+	p := wire.Extend(&wire.Extend(&r.Topics).Partitions)
+	p.LeaderID = 1
+	for i, caughtUp := range b {
+		v := wire.Extend(&p.CurrentVoters)
+		v.ReplicaID, v.LastCaughtUpTimestamp = int32(i+1), caughtUp
+	}
+	return r, nil
+}
+
+func TestFindingsOfVoters(t *testing.T) {
+	f := func(want string, isThirdDown bool, caughtUp ...int64) {
+		t.Helper()
+		h := &Cluster{Nodes: []*Node{{ID: 1}, {ID: 2}, {ID: 3, Fenced: isThirdDown}}}
+		if err := h.readQuorum(t.Context(), quorumBroker(caughtUp)); err != nil {
+			t.Fatal(err)
+		}
+		if h.findProblems(time.Time{}); summary(h) != want || want != "" && h.Findings[0].Subject != "node 3" {
+			t.Errorf("for %d: got %+v, want %q", caughtUp, h.Findings, want)
+		}
+	}
+	f("", false, 60_000, 59_500, 50_000)
+	f("voter-lags", false, 60_000, 59_500, 49_000)
+	f("voter-lags", false, 60_000, 59_500, -1)
+	f("node-down!", true, 60_000, 59_500, 49_000)
+	f("", false, -1, -1, -1)
 }
 
 // summary lists the kinds, and marks those for which doctor fails.

@@ -49,9 +49,10 @@ type Cluster struct {
 	// KeyRotation is the phase of an unfinished rotation of the cluster key, or "".
 	KeyRotation string `json:"key_rotation,omitempty"`
 	// Elections says what partitions wait for, and then lists the most recent elections. Both parts are limited.
-	Elections []Election `json:"elections,omitempty"`
-	elections []wire.DescribeQuorumResponseElection
-	voters    int // Size of the quorum, including controller-only nodes.
+	Elections     []Election `json:"elections,omitempty"`
+	elections     []wire.DescribeQuorumResponseElection
+	voters        int // Size of the quorum, including controller-only nodes.
+	laggingVoters []int32
 	// isCounted means that the counts come from the controller, and so cover all topics.
 	isCounted    bool
 	hasZooKeeper bool
@@ -397,7 +398,7 @@ func (h *Cluster) readQuorum(ctx context.Context, b cluster.Broker) error {
 	}
 	h.Controller = model.NodeID(p.LeaderID)
 	end := p.HighWatermark
-	h.voters, h.metadataEnd = len(p.CurrentVoters), end
+	h.voters, h.laggingVoters, h.metadataEnd = len(p.CurrentVoters), laggingVoters(p), end
 	for _, v := range p.CurrentVoters {
 		h.Node(v.ReplicaID).Votes = true
 	}

@@ -1,5 +1,17 @@
 package health
 
+import "time"
+
+// The limits of findings that their alerts have too.
+const (
+	// MaxVoterLag is many times the interval at which an idle voter fetches.
+	MaxVoterLag = 10 * time.Second
+	// MaxMirrorLagSeconds is how far a mirror may be behind its source.
+	MaxMirrorLagSeconds = 10
+	// MaxOpenFilesPercent is the share of its open file limit that a node may use.
+	MaxOpenFilesPercent = 80
+)
+
 // Kind names a kind of [Finding]. Programs select findings by it.
 type Kind string
 
@@ -25,6 +37,8 @@ const (
 	SecureUnfinished     Kind = "secure-unfinished"
 	MoveStalled          Kind = "move-stalled"
 	ElectionWaits        Kind = "election-waits"
+	ConnectionsWait      Kind = "connections-wait"
+	FilesShort           Kind = "files-short"
 	DiskAlmostFull       Kind = "disk-almost-full"
 	CoordinatorsFull     Kind = "coordinators-full"
 	DiskLimitUnmet       Kind = "disk-limit-unmet"
@@ -39,7 +53,10 @@ const (
 	ThrottleDelays       Kind = "throttle-delays"
 	CPULimited           Kind = "cpu-limited"
 	CertificateExpires   Kind = "certificate-expires"
+	VoterLags            Kind = "voter-lags"
+	CompactionStalled    Kind = "compaction-stalled"
 	CompactionLate       Kind = "compaction-late"
+	MirrorLags           Kind = "mirror-lags"
 	MirrorErrors         Kind = "mirror-errors"
 	BalancerPaused       Kind = "balancer-paused"
 	GoalUnmet            Kind = "goal-unmet"
@@ -85,9 +102,11 @@ func Kinds() []KindInfo {
 		{SecureUnfinished, Problem, "", manual + "nodes-tls.md#the-cluster-key"},
 		{MoveStalled, Problem, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{ElectionWaits, Warning, "", runbooks + "#partitions-have-no-leader"},
+		{ConnectionsWait, Warning, "BarnabasNobodyLetIn", runbooks + "#clients-cannot-connect"},
 		{ClockWrong, Warning, "BarnabasClockWrong", runbooks + "#a-clock-is-wrong"},
 		{ExpiryPostponed, Warning, "BarnabasExpiryPostponed", runbooks + "#a-clock-is-wrong"},
 		{DiskAlmostFull, Warning, "BarnabasDiskAlmostFull", runbooks + "#a-disk-is-full"},
+		{FilesShort, Warning, "BarnabasFilesShort", runbooks + "#clients-cannot-connect"},
 		{CoordinatorsFull, Warning, "BarnabasCoordinatorsFull", runbooks + "#coordinators-are-running-out-of-memory"},
 		{DiskLimitUnmet, Warning, "BarnabasDiskPercentStuck", runbooks + "#a-disk-is-full"},
 		{TransactionHangs, Warning, "BarnabasTransactionHangs", runbooks + "#a-transaction-hangs"},
@@ -99,8 +118,11 @@ func Kinds() []KindInfo {
 		{ThrottleDelays, Warning, "", runbooks + "#replicas-are-out-of-sync"},
 		{CPULimited, Warning, "", runbooks + "#writes-are-slow"},
 		{CertificateExpires, Notice, "BarnabasCertificateExpires", runbooks + "#a-certificate-expires"},
+		{VoterLags, Notice, "BarnabasVoterLags", runbooks + "#there-is-no-controller"},
+		{CompactionStalled, Notice, "BarnabasCompactionStands", runbooks + "#compaction-does-not-keep-up"},
 		{CompactionLate, Notice, "BarnabasCompactionLate", runbooks + "#compaction-does-not-keep-up"},
 		{MirrorErrors, Notice, "BarnabasMirrorErrors", runbooks + "#a-mirror-fails-or-falls-behind"},
+		{MirrorLags, Notice, "BarnabasMirrorLag", runbooks + "#a-mirror-fails-or-falls-behind"},
 		{BalancerPaused, Notice, "BarnabasBalancerPaused", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{GoalUnmet, Notice, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{RiskySetting, Notice, "", manual + "guards.md"},

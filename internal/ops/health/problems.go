@@ -38,6 +38,12 @@ func (h *Cluster) findQuorumProblems() {
 	case eligible >= 3 && h.isCounted && h.voters < 3: // Kafka, whose controller reports no counts, adds no voters by itself.
 		h.report(FewVoters, wholeCluster, "wait a few seconds, or give three nodes the role controller", "the metadata quorum has only %s", phrase.Count(h.voters, "node"))
 	}
+	for _, id := range h.laggingVoters {
+		if !h.Node(id).Fenced { // A node that is down has a finding already.
+			h.report(VoterLags, fmt.Sprint("node ", id), "check the node, its disk and its connection to the controller",
+				"voter %d has not caught up with the metadata log, so the quorum tolerates fewer failures", id)
+		}
+	}
 }
 
 func (h *Cluster) checkLiveness(n *Node) {

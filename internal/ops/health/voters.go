@@ -52,6 +52,20 @@ func votersCaughtUp(p *wire.DescribeQuorumResponsePartitionData) bool {
 	return !slices.ContainsFunc(p.CurrentVoters, func(v wire.DescribeQuorumResponseReplicaState) bool { return v.LogEndOffset != p.HighWatermark })
 }
 
+// laggingVoters compares each voter's time with the leader's own, so the caller's clock does not matter.
+func laggingVoters(p *wire.DescribeQuorumResponsePartitionData) (ids []int32) {
+	now := int64(-1) // Older versions of Kafka report -1 for all voters.
+	for _, v := range p.CurrentVoters {
+		now = max(now, v.LastCaughtUpTimestamp)
+	}
+	for _, v := range p.CurrentVoters {
+		if now-v.LastCaughtUpTimestamp > MaxVoterLag.Milliseconds() {
+			ids = append(ids, v.ReplicaID)
+		}
+	}
+	return ids
+}
+
 func checkVoterRacks(ctx context.Context, b cluster.Broker, p *wire.DescribeQuorumResponsePartitionData) error {
 	nodes, err := Nodes(ctx, b, time.Now())
 	var q planner.Quorum

@@ -85,7 +85,8 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 		at(2, "RemoteReadsFail"), at(3, "CertificateExpires"), "RemoteBackupsFail", "MirrorFailed", "MirrorLag", "MirrorErrors")
 	c.faulty.slow.Store(false)
 	c.expectFindings(p, health.LogDamaged, health.RemoteStorageFails, health.RemoteRecordsMissing, health.RemoteReadsFail, health.RemoteBackupsFail,
-		health.CertificateExpires, health.CompactionFails, health.CompactionLate, health.MirrorFailed, health.MirrorErrors)
+		health.CertificateExpires, health.CompactionFails, health.CompactionLate, health.MirrorFailed, health.MirrorErrors, health.MirrorLags,
+		health.ConnectionsWait, health.FilesShort)
 	faults.stop()
 
 	faults = newLoad(t)
@@ -112,6 +113,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 
 	p.expectFiring(c.Node(3).Kill, at(3, "Down"), "PartitionsLeaderless", "UnderReplicated", "AtMinISR", "UnderMinISR", "VoterLags", "BalancerBlocked")
 	c.expectFindings(p, health.NodeDown, health.Leaderless, health.UnderReplicated, health.UnderMinISR)
+	c.expectFindings(p, health.CompactionStalled) // It takes a minute, which the steps above have mostly used.
 	faults = newLoad(t)
 	p.expectFiring(func() { c.electUncleanly(faults) }, "UncleanElection")
 	faults.stop()
