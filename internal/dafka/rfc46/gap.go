@@ -2,6 +2,7 @@ package rfc46
 
 import (
 	"cmp"
+	"slices"
 	"time"
 )
 
@@ -13,6 +14,20 @@ type gap struct {
 	isExpired  bool      // Retention has deleted the records.
 	lackedBy   []string  // The stores that could not serve the latest fetch.
 	stalledAt  time.Time // The time of the last Stall.
+	sources    []string  // The nodes that have described the partition during the wait.
+	// unheard are the sources of the gap before this one that may have the next record. It is empty unless the cursor has just
+	// passed that gap.
+	unheard []string
+}
+
+func (g *gap) forget() { g.end, g.lackedBy, g.sources, g.unheard = 0, nil, nil, nil }
+
+// sourceOf names the sender of a head. Nodes that send no Detail cannot be told apart, and share a name.
+func sourceOf(head *Message) string {
+	if head.Detail == nil {
+		return "?"
+	}
+	return cmp.Or(head.Detail.Store, string(head.Address))
 }
 
 // Stall reports that no reachable store has the records in [From, To), and that the node waits for other stores.
@@ -37,19 +52,40 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 	if expired > c.next {
 		first, until = min(first, expired), now.Add(f.skipTimeout)
 	}
-	switch {
-	case c.fetchEnd == 0 || c.seek != nil: // No fetch is in flight, so this is no response.
-	case first == c.next:
+	if c.fetchEnd == 0 || c.seek != nil {
+		return // No fetch is in flight, so this is no response.
+	}
+	if g.sources = addStore(g.sources, sourceOf(head)); first == c.next {
 		f.resetBackoff(c)
-	default:
-		if g.end == 0 {
-			g.end, g.until, g.isExpired = first, until, false
+		return
+	}
+	if g.end == 0 {
+		g.end, g.until, g.isExpired = first, until, false
+	}
+	g.end, g.until, g.reportedAt = min(g.end, first), earlier(g.until, until), now
+	if head.Detail != nil { // Other stores report the records that they have missed as deleted.
+		g.lackedBy, g.isExpired = addStore(g.lackedBy, head.Detail.Store), g.isExpired || expired > c.next
+		c.noteStillLacking(sourceOf(head))
+	}
+	f.checkWhenPassable(c)
+}
+
+// noteStillLacking ends the wait if a store's retention has moved on during the previous one, and none of the nodes that
+// responded then has the record. With a full wait for each step, the cursor would never catch up with a busy partition.
+func (c *cursor) noteStillLacking(source string) {
+	g := &c.gap
+	if at := slices.Index(g.unheard, source); at >= 0 {
+		if g.unheard = slices.Delete(g.unheard, at, at+1); len(g.unheard) == 0 && g.isExpired && len(g.lackedBy) > 0 {
+			g.until = c.sent
 		}
-		g.end, g.until, g.reportedAt = min(g.end, first), earlier(g.until, until), now
-		if head.Detail != nil { // Other stores report the records that they have missed as deleted.
-			g.lackedBy, g.isExpired = addStore(g.lackedBy, head.Detail.Store), g.isExpired || expired > c.next
-		}
-		f.checkWhenPassable(c)
+	}
+}
+
+// pass moves c to the end of its gap.
+func (f *fetcher) pass(now time.Time, c *cursor) {
+	sources := c.gap.sources
+	if f.moveTo(now, c, c.gap.end); c.fetchEnd != 0 {
+		c.gap.unheard = sources
 	}
 }
 

@@ -182,7 +182,7 @@ func (f *fetcher) advance(now time.Time, c *cursor) {
 
 // proceed ends c's fetch if c has caught up, or fetches the next chunk if the current one is complete.
 func (f *fetcher) proceed(now time.Time, c *cursor) {
-	c.gap.end, c.gap.lackedBy = 0, nil
+	c.gap.forget()
 	switch {
 	case c.next >= c.end:
 		f.stopFetch(c)
@@ -204,7 +204,8 @@ func (f *fetcher) stopFetch(c *cursor) {
 	if c.fetchEnd == 0 {
 		return
 	}
-	c.fetchEnd, c.tries, c.gap.end, c.gap.lackedBy = 0, 0, 0, nil
+	c.fetchEnd, c.tries = 0, 0
+	c.gap.forget()
 	last := len(f.heap) - 1
 	at := c.heapIndex
 	f.heap[at] = f.heap[last]
@@ -262,7 +263,7 @@ func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 			f.fix(0)
 		case f.shouldSkip(now, c):
 			skip(c, c.gap.end)
-			f.moveTo(now, c, c.gap.end)
+			f.pass(now, c)
 		case c.seek != nil && c.tries >= c.seek.tries:
 			to := c.seek.fallback
 			c.seek = nil

@@ -1,0 +1,60 @@
+package rfc46
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// headOf returns a store's response that its retention has deleted the records before start.
+func headOf(store, requester string, start uint64) *Message {
+	head := record(DirectHead, requester, "P", "t", 999)
+	head.Detail = &Detail{Store: store, Start: start}
+	return head
+}
+
+func TestBridgeCatchesUpWithRetention(t *testing.T) {
+	w := NewWriter(startTime, WriterOptions{Address: "W", SkipTimeout: 30 * time.Second, AppendsOnly: true})
+	w.Handle(startTime, record(Head, "t", "P", "t", 999), nil, "P")
+	for at := time.Duration(0); at < 5*time.Minute; at += 10 * time.Millisecond {
+		w.Tick(after(at))
+		start := 100 + uint64(at/time.Second)
+		for _, s := range slices.Clone(w.Drain().Sends) {
+			if s.Kind != Fetch {
+				continue
+			}
+			if s.Sequence >= start {
+				return
+			}
+			released := record(DirectHead, "W", "P", "t", 999)
+			released.Detail = &Detail{Start: 1000}
+			w.Handle(after(at), released, nil, "P")
+			w.Handle(after(at), headOf("A", "W", start+10), nil, "RA")
+			w.Handle(after(at), headOf("B", "W", start), nil, "RB")
+		}
+	}
+	t.Error("the writer has asked only for deleted records")
+}
+
+func TestConsumerWaitsAgainForAStoreThatHasTheRecordsAfterAGap(t *testing.T) {
+	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
+	c.Subscribe(startTime, "t")
+	c.Handle(startTime, record(Head, "t", "P", "t", 999), nil, "P")
+	var skips []Skip
+	for at := time.Duration(0); at < 9*time.Second; at += 10 * time.Millisecond {
+		c.Tick(after(at))
+		e := c.Drain()
+		skips = append(skips, e.Skips...)
+		for _, s := range slices.Clone(e.Sends) {
+			if s.Kind != Fetch {
+				continue
+			}
+			if c.Handle(after(at), headOf("A", "C", 100), nil, "RA"); s.Sequence < 50 {
+				c.Handle(after(at), headOf("B", "C", 50), nil, "RB") // B is slow to send its records.
+			}
+		}
+	}
+	if want := []Skip{{Partition{"t", "P"}, 0, 50}}; !slices.Equal(skips, want) {
+		t.Errorf("skips %v, want %v", skips, want)
+	}
+}
