@@ -58,3 +58,14 @@ func TestConsumerWaitsAgainForAStoreThatHasTheRecordsAfterAGap(t *testing.T) {
 		t.Errorf("skips %v, want %v", skips, want)
 	}
 }
+
+func TestHiddenPartitionKeepsNoConsumerWaiting(t *testing.T) {
+	r := NewReader(ReaderOptions{Address: "R", Writer: "W", IsEnd: func(Partition, uint64) bool { return false }})
+	r.SetHolding(Partition{"t", "P"}, Holding{End: 20})
+	r.Hide(Partition{"t", "P"})
+	r.Handle(&Message{Kind: GetEnd, Topic: []byte("t"), Address: []byte("P")}) // A producer needs the true end.
+	r.Handle(fetch("P", "C", "t", 5, 2))
+	if sends := r.Drain(); len(sends) != 1 || sends[0].Kind != End || string(sends[0].Topic) != "C" {
+		t.Errorf("the reader sends %v", showAll(sends))
+	}
+}

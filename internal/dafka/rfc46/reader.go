@@ -222,10 +222,11 @@ func (r *Reader) fetch(m *Message) {
 // sendEnd tells a requester where the store's records of a partition end.
 func (r *Reader) sendEnd(p Partition, request *Message) {
 	var end uint64
+	isDenied := false // No record will be served, so the response need not wait for a busy partition to come to rest.
 	if slot, found := r.known[p]; found {
-		end = r.parts[slot].End
+		end, isDenied = r.parts[slot].End, r.parts[slot].hidden && request.Kind == Fetch
 	}
-	if p.Address != "" && (r.opts.IsEnd == nil || r.opts.IsEnd(p, end)) {
+	if p.Address != "" && (isDenied || r.opts.IsEnd == nil || r.opts.IsEnd(p, end)) {
 		r.sends = append(r.sends, endOf(p, slices.Clone(request.Address), request.Sequence, end, &Detail{Store: r.opts.Store, Members: r.members}))
 	}
 }
