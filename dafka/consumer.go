@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
@@ -72,6 +73,8 @@ type Consumer struct {
 	positionStore positionStore              // Nil if positions are not stored.
 
 	saving sync.Mutex // Serializes the use of positionStore. It is taken before mu.
+
+	isDelivering atomic.Bool // The inlet waits for the application, and reads no messages.
 
 	records chan []Record
 	pending struct { // Records that Next has not returned yet.
@@ -359,6 +362,8 @@ func (c *Consumer) receive(b *zmtp.Batch, from string) {
 
 // deliver passes records to the application and blocks until it accepts them.
 func (c *Consumer) deliver(records []Record) {
+	c.isDelivering.Store(true)
+	defer c.isDelivering.Store(false)
 	if c.o.Sink != nil {
 		c.o.Sink(records)
 		c.markDelivered(records, false)
@@ -408,7 +413,9 @@ func (c *Consumer) run() {
 func (c *Consumer) applyEffectsLocked() (records []Record, skips []rfc46.Skip) {
 	e := c.machine.Drain()
 	c.node.Publish(e.Sends)
-	mesh.LogStalls(c.log, e.Stalls)
+	if !c.isDelivering.Load() { // Otherwise the stores' responses may be waiting to be read.
+		mesh.LogStalls(c.log, e.Stalls)
+	}
 	for _, p := range e.Forgotten {
 		delete(c.delivered, p)
 		c.saved = false

@@ -13,7 +13,6 @@ type gap struct {
 	reportedAt time.Time // The time of the latest report.
 	isExpired  bool      // Retention has deleted the records.
 	lackedBy   []string  // The stores that could not serve the latest fetch.
-	stalledAt  time.Time // The time of the last Stall.
 	sources    []string  // The nodes that have described the partition during the wait.
 	// unheard are the sources of the gap before this one that may have the next record. It is empty unless the cursor has just
 	// passed that gap.
@@ -40,7 +39,7 @@ type Stall struct {
 const (
 	// stallTries is the number of fetches without progress after which a Stall is reported.
 	stallTries = 3
-	// stallInterval is how often it is repeated.
+	// stallInterval is the least time between two. A store that is down can stall all partitions, and one of them names it.
 	stallInterval = time.Minute
 )
 
@@ -127,11 +126,11 @@ func (f *fetcher) isPassable(c *cursor) bool {
 
 // reportStall names the stores that have not responded to repeated fetches.
 func (f *fetcher) reportStall(now time.Time, c *cursor) {
-	if c.tries < stallTries || now.Sub(c.gap.stalledAt) < stallInterval {
+	if c.tries < stallTries || now.Sub(f.stalledAt) < stallInterval {
 		return
 	}
 	if stores := f.awaited(c); len(stores) > 0 {
-		c.gap.stalledAt = now
+		f.stalledAt = now
 		f.stalls = append(f.stalls, Stall{c.Partition, c.next, cmp.Or(c.gap.end, c.end), stores})
 		f.sends = append(f.sends, f.members.Announcement()) // A store can be removed only if the others know it.
 	}

@@ -69,3 +69,19 @@ func TestHiddenPartitionKeepsNoConsumerWaiting(t *testing.T) {
 		t.Errorf("the reader sends %v", showAll(sends))
 	}
 }
+
+func TestOneStallStandsForAllPartitions(t *testing.T) {
+	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
+	c.Subscribe(startTime, "t")
+	for _, producer := range []string{"P", "Q"} {
+		head := record(Head, "t", producer, "t", 9)
+		head.Detail = &Detail{Start: 10, Members: Members{{ID: "A"}}}
+		c.Handle(startTime, head, nil, producer)
+	}
+	for at := time.Duration(0); at < time.Minute; at += time.Second {
+		c.Tick(after(at))
+	}
+	if stalls := c.Drain().Stalls; len(stalls) != 1 {
+		t.Errorf("stalls %v", stalls)
+	}
+}

@@ -82,9 +82,10 @@ type fetcher struct {
 	chunk        uint64
 	paused       bool // No requests are sent.
 
-	heap   []*cursor // The cursors with a fetch in flight, as a min-heap by nextCheck.
-	sends  []Send
-	stalls []Stall
+	heap      []*cursor // The cursors with a fetch in flight, as a min-heap by nextCheck.
+	sends     []Send
+	stalls    []Stall
+	stalledAt time.Time // The time of the last Stall.
 }
 
 // chunkSize is the maximum number of records per fetch, as in the C implementation. A fetch ends at a multiple of
