@@ -33,6 +33,7 @@ type positionsGroup struct {
 	begun   map[string]int // For each topic, one past the last partition with a committed offset.
 	// producers lists each topic's producers, indexed by partition.
 	producers map[string][]string
+	ids       map[string]model.TopicID
 }
 
 const (
@@ -62,39 +63,54 @@ func sinceOf(at admin.GroupOffset) map[string]time.Time {
 func newPositionsGroup(group string, brokers []string, reset Reset) *positionsGroup {
 	o := conn.Options{ClientID: "barnabas-dafka"}
 	m := cluster.New(brokers, func(address string) cluster.Conn { return conn.New(address, o) })
-	return &positionsGroup{group: group, cluster: m, admin: admin.New(m), reset: reset, begun: map[string]int{}}
+	return &positionsGroup{
+		group: group, cluster: m, admin: admin.New(m), reset: reset,
+		begun: map[string]int{}, producers: map[string][]string{}, ids: map[string]model.TopicID{},
+	}
 }
 
 func (g *positionsGroup) isExpiring() bool { return !time.Now().Before(g.renewAt) }
 
 func (g *positionsGroup) close() error { return g.cluster.Close() }
 
-// refreshProducers fetches the topics and their producers.
-func (g *positionsGroup) refreshProducers(ctx context.Context) error {
-	topics, err := g.admin.Topics(ctx)
-	if err != nil {
+// refreshProducers fetches the named topics and their producers, or all if none is named.
+func (g *positionsGroup) refreshProducers(ctx context.Context, names ...string) error {
+	topics, err := g.admin.Topics(ctx, names...)
+	if err != nil && (len(names) == 0 || !errors.As(err, new(admin.Errors))) { // The broker need not have every topic of the mesh.
 		return err
 	}
-	g.producers = map[string][]string{}
 	var resources []admin.Resource
 	for _, t := range topics {
 		if !t.Internal {
 			resources = append(resources, admin.Resource{Kind: admin.TopicResource, Name: t.Name})
 		}
 	}
-	if len(resources) == 0 {
-		return nil
-	}
 	found, err := g.admin.Settings(ctx, resources, producersKey, publishKey)
 	if err != nil && !errors.Is(err, wire.UnknownTopicOrPartition) { // A topic may have been deleted in the meantime.
 		return err
 	}
+	if len(names) == 0 {
+		clear(g.producers)
+	}
+	for _, name := range names {
+		delete(g.producers, name)
+	}
 	for _, t := range topics {
 		if settings, ok := found[admin.Resource{Kind: admin.TopicResource, Name: t.Name}]; ok {
 			g.producers[t.Name] = producersOf(t.ID, len(t.Partitions), settings)
+			g.noteID(t.Name, t.ID)
 		}
 	}
 	return nil
+}
+
+// noteID forgets the commits of a topic that has been deleted and created again, as the broker has.
+func (g *positionsGroup) noteID(topic string, id model.TopicID) {
+	if was, ok := g.ids[topic]; ok && was != id {
+		delete(g.begun, topic)
+		maps.DeleteFunc(g.saved, func(of rfc46.Partition, _ uint64) bool { return of.Subject == topic })
+	}
+	g.ids[topic] = id
 }
 
 func producersOf(topic model.TopicID, partitions int, settings []admin.Setting) (addresses []string) {
@@ -225,7 +241,39 @@ func (g *positionsGroup) partition(of rfc46.Partition) (p model.Partition, ok bo
 }
 
 func (g *positionsGroup) save(ctx context.Context, done progress) error {
+	if err := g.refreshForCommit(ctx, done); err != nil {
+		return err
+	}
 	return errors.Join(g.createTopics(ctx, done.since), g.commit(ctx, done), g.renew(ctx))
+}
+
+// refreshForCommit fetches the producers of the topics that get a commit. A topic that has been created again numbers its
+// producers anew, and with the old numbers one producer's position would become another's.
+func (g *positionsGroup) refreshForCommit(ctx context.Context, done progress) error {
+	due, topics := g.unsaved(done), map[string]bool{}
+	if g.isExpiring() {
+		due = done.next
+		for topic := range done.since {
+			topics[cmp.Or(topic, allTopics)] = true
+		}
+	}
+	for of := range due {
+		topics[of.Subject] = true
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	return g.refreshProducers(ctx, slices.Sorted(maps.Keys(topics))...)
+}
+
+// unsaved returns the positions that differ from the group's.
+func (g *positionsGroup) unsaved(done progress) positions {
+	changed := maps.Clone(done.next)
+	maps.DeleteFunc(changed, func(of rfc46.Partition, next uint64) bool {
+		saved, ok := g.saved[of]
+		return ok && saved == next
+	})
+	return changed
 }
 
 // renew repeats the commits now and then, because the broker expires each offset of a group without members.
@@ -247,23 +295,10 @@ func (g *positionsGroup) renew(ctx context.Context) error {
 }
 
 func (g *positionsGroup) commit(ctx context.Context, done progress) error {
-	changed := maps.Clone(done.next)
-	maps.DeleteFunc(changed, func(of rfc46.Partition, next uint64) bool {
-		saved, ok := g.saved[of]
-		return ok && saved == next
-	})
-	for of := range changed {
-		if _, ok := g.partition(of); !ok {
-			if err := g.refreshProducers(ctx); err != nil {
-				return err
-			}
-			break
-		}
-	}
 	if err := g.begin(ctx, done.since); err != nil {
 		return err
 	}
-	next := map[model.Partition]model.Offset{}
+	changed, next := g.unsaved(done), map[model.Partition]model.Offset{}
 	for of, at := range changed {
 		if p, ok := g.partition(of); ok {
 			next[p] = model.Offset(at)

@@ -129,3 +129,31 @@ func TestGroupResumesInAPublishedTopic(t *testing.T) {
 		must(t, c.Close(testContext(t)))
 	}
 }
+
+func TestGroupFollowsATopicThatIsCreatedAgain(t *testing.T) {
+	b := newBridgedMesh(t, "offsets.topic.num.partitions=1")
+	inGroup := func(c *dafka.Config) {
+		c.Consumer.Reset, c.Consumer.Group, c.Consumer.Brokers = dafka.Latest, "readers", []string{b.node.Addr}
+	}
+	c := b.consumer("letters", inGroup)
+	gone := b.producer("letters")
+	b.publish(gone, 0, 100)
+	b.finish(gone)
+	b.expect(c, gone, 0, 100)
+	must(t, c.Close(testContext(t)))
+
+	// The next producer gets partition 1 at first, and partition 0 of the new topic.
+	p := b.producer("letters", func(c *dafka.Config) { c.Producer.MinAcks = 2 })
+	b.publish(p, 0, 10)
+	b.await("the producer has a partition", func() bool { return len(b.producers("letters")) == 2 })
+	c = b.consumer("letters", inGroup)
+	b.expect(c, p, 0, 10)
+	_, err := b.admin.DeleteTopic(testContext(t), "letters")
+	must(t, err)
+	b.await("the topic is created again", func() bool { return len(b.producers("letters")) == 1 })
+	b.publish(p, 10, 10)
+	b.expect(c, p, 10, 10)
+	must(t, c.Close(testContext(t)))
+	b.publish(p, 20, 10)
+	b.expect(b.consumer("letters", inGroup), p, 20, 10)
+}
