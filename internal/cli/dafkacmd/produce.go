@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 )
 
@@ -84,7 +87,9 @@ func (f *dafkaProduceFlags) run(cmd *cobra.Command, topic string) error {
 			fmt.Fprintln(cmd.ErrOrStderr(), "barnabas:", why)
 		}
 	}).Stop()
-	records, err := publishLines(cmd.Context(), p, cmdline.Interruptible(cmd.Context(), in))
+	var records atomic.Int64
+	defer watchAcks(cmd.ErrOrStderr(), c.Producer.MinAcks, &records, p.Unacked)()
+	err = publishLines(cmd.Context(), p, cmdline.Interruptible(cmd.Context(), in), &records)
 	ctx, cancel := cmd.Context(), context.CancelFunc(func() {})
 	if f.timeout > 0 {
 		ctx, cancel = context.WithTimeout(ctx, f.timeout)
@@ -98,7 +103,7 @@ func (f *dafkaProduceFlags) run(cmd *cobra.Command, topic string) error {
 		return simplifyCancel(cmd.Context(), err)
 	}
 	if f.json {
-		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"topic": topic, "producer": p.Address(), "records": records})
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"topic": topic, "producer": p.Address(), "records": records.Load()})
 	}
 	return nil
 }
@@ -114,18 +119,43 @@ func waitReason(p *dafka.Producer, c *dafka.Config) string {
 	return "found a tower but no other node: waiting for a store (barnabas dafka store)"
 }
 
-// publishLines publishes each line as a record, without the line terminator.
-func publishLines(ctx context.Context, p *dafka.Producer, in io.Reader) (records int, err error) {
+// stalledSeconds is longer than a failover of the bridge, which delays acknowledgements by up to six seconds.
+const stalledSeconds = 10
+
+// watchAcks reports once each time that acknowledgements stop, until stop is called.
+func watchAcks(to io.Writer, minAcks int, published *atomic.Int64, unacked func() (records, bytes int)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		var acked int64
+		seconds := 0 // How long the same record has been the first without an acknowledgement.
+		for ; minAcks >= 0 && ctx.Err() == nil; backoff.Sleep(ctx, time.Second) {
+			waiting, _ := unacked()
+			was := acked
+			if acked, seconds = published.Load()-int64(waiting), seconds+1; waiting == 0 || acked != was {
+				seconds = 0
+			}
+			if seconds == stalledSeconds {
+				fmt.Fprintf(to, "barnabas: waiting for %s to acknowledge %s: see barnabas dafka status, and the logs of the stores and the bridge\n",
+					phrase.Count(max(1, minAcks), "store"), phrase.Count(waiting, "record"))
+			}
+		}
+	})
+	return func() { cancel(); watching.Wait() }
+}
+
+// publishLines publishes each line as a record, without the line terminator, and counts the records.
+func publishLines(ctx context.Context, p *dafka.Producer, in io.Reader, records *atomic.Int64) error {
 	s := bufio.NewScanner(bom.NewReader(in))
 	s.Buffer(nil, cmdline.MaxLineBytes)
 	for s.Scan() {
 		if _, err := p.Publish(ctx, bytes.Clone(s.Bytes())); err != nil {
-			return records, err
+			return err
 		}
-		records++
+		records.Add(1)
 	}
 	if errors.Is(s.Err(), bufio.ErrTooLong) {
-		return records, fmt.Errorf("a line of more than %d bytes", cmdline.MaxLineBytes)
+		return fmt.Errorf("a line of more than %d bytes", cmdline.MaxLineBytes)
 	}
-	return records, s.Err()
+	return s.Err()
 }
