@@ -98,7 +98,7 @@ func (l *Logs) planLogs(runs []rfc46.Run) map[int]*entry {
 		end, follows := ends[r.Partition]
 		ends[r.Partition] = r.End()
 		// Recovery may take damage for a torn tail, and cut what follows it. An append to a shortened file leaves such damage.
-		if x := l.continuedBy(r); x != nil && (len(*x.holes.Load()) > 0 || l.checkInPlace(x.Log) != nil) {
+		for x := l.continuedBy(r); x != nil && (len(*x.holes.Load()) > 0 || l.checkInPlace(x.Log) != nil); x = l.continuedBy(r) {
 			x.abandoned = true
 		}
 		if err := cmp.Or(failed[r.Partition], l.checkRun(r)); err != nil {

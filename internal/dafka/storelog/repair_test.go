@@ -172,3 +172,26 @@ func TestRecordsThatFollowDamageSurviveACopy(t *testing.T) {
 	backup.MarkAsCopy()
 	h.reopenOn(backup).expectGaps(p, rfc46.Span(10, 20))
 }
+
+func TestRecordsThatFollowADamagedRepairSurviveACopy(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
+	h.append(run(p, 0, 10))
+	for i := range 2 {
+		before := h.find(p).Bytes()
+		h.append(run(p, 10, 10))
+		size := h.find(p).Bytes() - before
+		h.restart()
+		name := h.find(p).pieces()[i].Dir() + "/" + commitlog.FileName(model.Offset(10*i), ".log")
+		info, err := h.mem.Stat(name)
+		h.ok(err)
+		f, err := h.mem.OpenWrite(name)
+		h.ok(err)
+		_, err = f.WriteAt(make([]byte, size), info.Size-size)
+		h.ok(errors.Join(err, f.Close()))
+		h.wait(scrubPause)
+	}
+	h.append(run(p, 20, 10))
+	backup := h.mem.KillClone()
+	backup.MarkAsCopy()
+	h.reopenOn(backup).expectGaps(p, rfc46.Span(10, 20))
+}
