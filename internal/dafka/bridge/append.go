@@ -51,8 +51,8 @@ func (k *appender) appendRuns(t *table, runs []rfc46.Run) map[*meshPartition]err
 // append appends a run in batches. It skips records that are already in the log, which happens if an earlier leader has
 // appended them but not seen them committed.
 func (k *appender) append(p *meshPartition, r *rfc46.Run) error {
-	next, rest := model.Offset(r.First), r.Contents
-	if has := p.replica.End() - next; has > 0 {
+	next, rest, end := model.Offset(r.First), r.Contents, p.replica.End()
+	if has := end - next; has > 0 {
 		n := min(int(has), len(rest))
 		next, rest = next+model.Offset(n), rest[n:]
 	}
@@ -65,6 +65,9 @@ func (k *appender) append(p *meshPartition, r *rfc46.Run) error {
 		}
 		if err != nil {
 			return err
+		}
+		if end < next && next == model.Offset(r.First) {
+			p.noteGap(uint64(end), r.First)
 		}
 		k.count(rest[:n])
 		next, rest = next+model.Offset(n), rest[n:]

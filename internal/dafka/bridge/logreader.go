@@ -63,6 +63,9 @@ func (s *logReader) read(p *meshPartition, first, end uint64, each func(uint64, 
 	if g.next > model.Offset(first) {
 		return 0, err
 	}
+	if g.gapEnd > 0 {
+		p.noteGap(first, uint64(g.gapEnd))
+	}
 	return uint64(g.gapEnd), err
 }
 

@@ -143,6 +143,14 @@ func TestStoredPartitionReportsGapsAndDeletions(t *testing.T) {
 	if err := commit(t, &k, run(5, "f", "g"), run(9, "j")); err != nil {
 		t.Fatal(err)
 	}
+	expectGap := func() {
+		t.Helper()
+		if h := p.holding(); !slices.Equal(h.Gaps, rfc46.Span(7, 9)) {
+			t.Errorf("the bridge offers %+v", h)
+		}
+	}
+	expectGap()
+	p = &meshPartition{mapping: p.mapping} // A new leader finds the gap when it reads.
 	f := func(first, end uint64, want string, wantHole uint64, wantErr error) {
 		t.Helper()
 		var s logReader
@@ -155,6 +163,7 @@ func TestStoredPartitionReportsGapsAndDeletions(t *testing.T) {
 	f(5, 10, "fg", 0, nil)
 	f(6, 7, "g", 0, nil)
 	f(7, 10, "", 9, nil)
+	expectGap()
 	f(8, 9, "", 9, nil)
 	f(9, 10, "j", 0, nil)
 	f(10, 11, "", 0, nil)

@@ -89,7 +89,7 @@ func (r *reader) Respond(a *mesh.Response) {
 	if a.IsEmpty() {
 		a.Gap = gap
 	}
-	if a.StartAdvanced = errors.Is(err, partition.ErrOutOfRange); a.StartAdvanced {
+	if a.StartAdvanced = errors.Is(err, partition.ErrOutOfRange); a.StartAdvanced || gap > 0 {
 		r.updateHolding(p)
 	}
 }

@@ -35,6 +35,7 @@ type meshPartition struct {
 
 	mu       sync.Mutex
 	timeline rfc46.Timeline // When this leader published the records. Kafka producers may set any timestamp.
+	gaps     rfc46.Ranges   // The skipped records that this leader has come across.
 }
 
 // isStored reports whether this node stores the partition's records.
@@ -54,6 +55,19 @@ func (p *meshPartition) noteEnd(end uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.timeline.Add(end, time.Now())
+}
+
+// noteGap takes note that the log lacks the records in [from, to), so that heads do not offer them as copies.
+func (p *meshPartition) noteGap(from, to uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.gaps = p.gaps.Union(rfc46.Span(from, to))
+}
+
+func (p *meshPartition) gapsWithin(start, end uint64) rfc46.Ranges {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.gaps.Within(rfc46.Span(start, end))
 }
 
 // timeOf returns a time by which a published record existed, or the zero time.
@@ -84,7 +98,8 @@ func (p *meshPartition) holding() rfc46.Holding {
 		return rfc46.Holding{}
 	}
 	end := uint64(s.Readable(p.isolation()))
-	return rfc46.Holding{Start: min(uint64(s.Start), end), End: end, Time: p.timeOf(end - 1)}
+	start := min(uint64(s.Start), end)
+	return rfc46.Holding{Start: start, End: end, Gaps: p.gapsWithin(start, end), Time: p.timeOf(end - 1)}
 }
 
 // table is the immutable set of the cluster's mesh partitions.
