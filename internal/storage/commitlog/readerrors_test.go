@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/iocount"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -220,5 +221,40 @@ func TestTimeIndexThatIsShortenedOrDeletedUnderAnOpenLogIsRebuilt(t *testing.T) 
 		if p, err := l.OffsetForTime(30_000); p.Offset != 30 {
 			t.Errorf("deleted %t: %+v, %v", isDeleted, p, err)
 		}
+	}
+}
+
+func TestTruncationRebuildsAShortenedIndex(t *testing.T) {
+	for _, suffix := range []string{indexSuffix, timeSuffix} {
+		s := pagedLog(t)
+		l := s.open(t)
+		s.edit(t, FileName(20, suffix), func(b []byte) []byte { return b[:5] })
+		if err := l.Truncate(35, ReasonElection); err != nil {
+			t.Fatalf("%s: %v", suffix, err)
+		}
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 34_500, "a=b"), 1)
+		found, findErr := l.OffsetForTime(30_000)
+		newest, err := l.MaxTimestamp()
+		if found.Offset != 30 || newest.Offset != 35 {
+			t.Errorf("%s: %+v, %v; greatest timestamp %+v, %v", suffix, found, findErr, newest, err)
+		}
+	}
+}
+
+// Once an index has a block to write, each append tries to write it.
+func TestAppendsReadNothingAfterTheDirectoryIsDeleted(t *testing.T) {
+	var count iocount.Counter
+	fs := count.Wrap(vfs.NewMem())
+	l := mustOpen(t, fs, Options{IndexInterval: 1})
+	mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a=b"), 1)
+	if err := fs.RemoveAll("/d"); err != nil {
+		t.Fatal(err)
+	}
+	if c := count.Measure(func() {
+		for range indexBlock/offsetWidth + 10 {
+			mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a=b"), 1)
+		}
+	}); c.SegmentBytes > 0 {
+		t.Errorf("read %d bytes of a segment of %d", c.SegmentBytes, l.Size())
 	}
 }

@@ -108,6 +108,9 @@ func (l *Log) rebuildingIndexes(s *segment, use func(*segment) error) error {
 	if !isDamage(cause) && !errors.Is(cause, fs.ErrNotExist) {
 		return cause
 	}
+	if _, err := l.fs.Stat(l.dir); err != nil {
+		return cause // The new files could not be created, so each append would read the segment again.
+	}
 	h, err := l.openFile(s)
 	if err != nil {
 		return err

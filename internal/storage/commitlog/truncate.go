@@ -155,6 +155,17 @@ func (l *Log) truncateSegment(s *segment, pos int64, end model.Offset) error {
 	if err := l.truncateFile(h, pos); err != nil {
 		return err
 	}
+	if err := l.rebuildingIndexes(s, func(s *segment) error { return l.truncateIndexes(s, pos, end) }); err != nil {
+		return err
+	}
+	if err := l.truncateTxns(s, end); err != nil {
+		return err
+	}
+	return l.flushIndexes(s)
+}
+
+// truncateIndexes drops, in memory, what the offset and time indexes and the segment say about the truncated batches.
+func (l *Log) truncateIndexes(s *segment, pos int64, end model.Offset) error {
 	if err := l.loadIndexes(s); err != nil {
 		return err
 	}
@@ -184,10 +195,7 @@ func (l *Log) truncateSegment(s *segment, pos int64, end model.Offset) error {
 	s.firstKnown = s.firstKnown && pos > 0
 	s.synced, s.writtenOut = min(s.synced, pos), min(s.writtenOut, pos)
 	l.mu.Unlock()
-	if err := l.truncateTxns(s, end); err != nil {
-		return err
-	}
-	return l.flushIndexes(s)
+	return nil
 }
 
 // TruncateFullyAndStartAt removes all records and restarts the empty log at an offset. The change is durable when
