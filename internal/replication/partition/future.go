@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -47,13 +48,24 @@ func (f *Future) open() (err error) {
 	return err
 }
 
+// replayProducers also restores the producer snapshots that recovery has dropped. A resumed move has no recovery point, so
+// that is all of them, and a later truncation would replay the whole log.
 func (f *Future) replayProducers() error {
 	f.producers = producerstate.New(producerstate.Options{})
 	from, err := f.log.ReplayFrom(f.producers.Load)
 	if err != nil {
 		return err
 	}
-	return f.log.Scan(from, func(b record.Batch) error { return applyBatch(f.log, f.producers, b) })
+	return f.log.Scan(from, func(b record.Batch) error {
+		if base := f.log.BaseOf(b.BaseOffset()); base > from {
+			from = base
+			f.producers.SetHighWatermark(base) // This frees the transactions that have ended.
+			if _, err := f.log.DurableSnapshot(base, func() ([]byte, error) { return f.producers.Snapshot(nil), nil }); err != nil {
+				return err
+			}
+		}
+		return applyBatch(f.log, f.producers, b)
+	})
 }
 
 // snapshot returns the producer snapshot at the future replica's log end offset. The log calls it when a segment rolls:
@@ -185,18 +197,30 @@ func (f *Future) append(at model.Offset) error {
 			return err
 		}
 	}
-	return appendReplicated(f.log, f.producers, f.partition.config.Load(), f.buf)
+	err := appendReplicated(f.log, f.producers, f.partition.config.Load(), f.buf)
+	f.producers.SetHighWatermark(f.log.End()) // Otherwise the state would keep every transaction that has ended.
+	return err
 }
 
-// Sync makes the copied data durable.
-func (f *Future) Sync() error { return f.log.SyncScheduled(iosched.CatchUp) }
+// Sync makes the copied data durable, and frees the memory of the segments that were completed before the previous call.
+func (f *Future) Sync() error {
+	if err := f.log.SyncScheduled(iosched.CatchUp); err != nil {
+		return err
+	}
+	// A transaction index stays in memory until a recovery point has stored its checksum.
+	_, err := f.log.Checkpoint(commitlog.NoSnapshot)
+	if f.log.Idle(); vfs.IsNoSpace(err) {
+		return f.log.Err() // The move waits for space, and the next call tries again.
+	}
+	return err
+}
 
 // Checkpoint makes the future replica durable and returns its recovery point.
 func (f *Future) Checkpoint() (commitlog.RecoveryPoint, error) {
 	if err := f.log.SetRemote(f.partition.Log().Remote()); err != nil {
 		return commitlog.RecoveryPoint{}, err
 	}
-	if err := f.Sync(); err != nil {
+	if err := f.log.SyncScheduled(iosched.CatchUp); err != nil {
 		return commitlog.RecoveryPoint{}, err
 	}
 	return f.log.Checkpoint(f.snapshot())
@@ -257,7 +281,8 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 		return nil, err
 	}
 	f.log.Reconfigure(withTopicConfig(commitlog.Options{}, p.Config())) // The configuration may have changed during the move.
-	f.promoted = true
+	// The log refers to f for as long as it is open, so release what only the mover needs.
+	f.promoted, f.producers, f.buf = true, nil, nil
 	// Switch logs under the same lock as the final copy, so that no append reaches only the old log.
 	p.location.Store(newLocation(&f.opts, f.log))
 	p.mu.dirty, p.mu.grown = true, true

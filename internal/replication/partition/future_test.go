@@ -3,10 +3,14 @@ package partition
 import (
 	"errors"
 	"math/rand/v2"
+	"runtime"
+	"strings"
 	"sync"
 	"testing"
+	"weak"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/test/iocount"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -194,5 +198,109 @@ func TestGapAboveAFuturesRecoveryPointRaisesNoDoubt(t *testing.T) {
 	err = errors.Join(firstErr, err, secondErr, f.Reopen("/other/x-0", recoveryPoint, func() error { return nil }))
 	if err != nil || f.End() != 3 || f.log.Doubt() != "" {
 		t.Errorf("the log ends at %d, with the doubt %q: %v", f.End(), f.log.Doubt(), err)
+	}
+}
+
+// abortInSegments aborts a transaction in each of n segments, and returns their first offsets.
+func abortInSegments(t *testing.T, p *Partition, n model.ProducerID) (firsts []model.Offset) {
+	t.Helper()
+	for id := range n {
+		firsts = append(firsts, appendInTransaction(t, p, record.Producer{ID: id}, strings.Repeat("v", oldSegmentBytes/2)).Base)
+		endTransaction(t, p, Marker{ProducerID: id})
+	}
+	return firsts
+}
+
+// copyAndSync catches up in steps of one batch, with a sync after each.
+func copyAndSync(t *testing.T, f *Future) {
+	t.Helper()
+	for f.End() < f.partition.End() {
+		_, err := f.Copy(1)
+		if err = errors.Join(err, f.Sync()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func promote(t *testing.T, f *Future) {
+	t.Helper()
+	left, err := f.Promote(1000)
+	if left == nil {
+		t.Fatalf("not promoted: %v", err)
+	}
+	left.Close()
+}
+
+func TestMoveHoldsNoMemoryForWhatItHasCopied(t *testing.T) {
+	const segments = 20
+	var count iocount.Counter
+	fs, cfg := count.Wrap(vfs.NewMem()), topicConfig(t)
+	cfg.SegmentBytes = oldSegmentBytes
+	p := open(t, fs, cfg)
+	firsts := abortInSegments(t, p, segments)
+	f := openTestFuture(t, fs, p)
+	copyAndSync(t, f)
+	if f.producers.LastStable(1) != 1 {
+		t.Error("the producer state still has the first transaction")
+	}
+	producers, buf := weak.Make(f.producers), weak.Make(&f.buf[0])
+	promote(t, f)
+	if runtime.GC(); producers.Value() != nil || buf.Value() != nil {
+		t.Error("the moved log keeps the mover's producer state or buffer")
+	}
+	entryBytes := int64(len(commitlog.FormatAborted(make([]commitlog.AbortedTxn, 1))))
+	if c := count.Measure(func() { expectAbortedFrom(t, p, firsts...) }); c.ReadBytes < (segments-2)*entryBytes {
+		t.Errorf("only %d of %d transaction indexes had left the memory", c.ReadBytes/entryBytes, segments)
+	}
+}
+
+// In a tiered log with aborted transactions, a first segment without a producer snapshot counts as damage.
+func TestTieredMoveResumesWithoutDoubt(t *testing.T) {
+	fs, cfg := vfs.NewMem(), topicConfig(t)
+	cfg.SegmentBytes = oldSegmentBytes
+	p := open(t, fs, cfg)
+	remote := commitlog.Remote{StorageID: model.UUID{1}, End: 10, Epochs: []commitlog.EpochStart{{Epoch: 1}}}
+	if err := p.Log().RestartAboveRemote(remote, nil, commitlog.ReasonUploaded); err != nil {
+		t.Fatal(err)
+	}
+	firsts := abortInSegments(t, p, 3)
+	f := openTestFuture(t, fs, p)
+	copyAndSync(t, f)
+	_, err := f.Checkpoint()
+	if err = errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	promote(t, openTestFuture(t, fs, p))
+	if doubt := p.Log().Doubt(); doubt != "" {
+		t.Error(doubt)
+	}
+	if list, err := p.Log().Aborted(p.Log().Start(), p.End()); len(list) != len(firsts) {
+		t.Errorf("aborted: %+v, %v", list, err)
+	}
+}
+
+func TestTruncationAtTheEndOfAResumedMoveReadsOneSegment(t *testing.T) {
+	var count iocount.Counter
+	fs, cfg := count.Wrap(vfs.NewMem()), topicConfig(t)
+	cfg.SegmentBytes = oldSegmentBytes
+	p := open(t, fs, cfg)
+	firsts := abortInSegments(t, p, 10)
+	appendValues(t, p, "unreplicated")
+	f := openTestFuture(t, fs, p)
+	copyAndSync(t, f)
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
+	}
+	f = openTestFuture(t, fs, p)
+	if _, err := f.Checkpoint(); err != nil {
+		t.Fatal(err)
+	}
+	dropLastRecord(t, p)
+	if c := count.Measure(func() { promote(t, f) }); c.SegmentBytes > 2*oldSegmentBytes {
+		t.Errorf("read %d bytes", c.SegmentBytes)
+	}
+	state, err := producersBelow(p.Log(), p.End())
+	if expectAbortedFrom(t, p, firsts...); err != nil || state.Len() != len(firsts) {
+		t.Errorf("producers from the snapshot: %+v, %v", state, err)
 	}
 }

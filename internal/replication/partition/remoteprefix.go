@@ -51,14 +51,14 @@ func remotePrefixOf(log *commitlog.Log, lastTiered bool) (_ RemotePrefix, err er
 
 // restart empties a log and continues it after the prefix. It returns the producer state at the end of the prefix.
 func (r *RemotePrefix) restart(log *commitlog.Log, checked model.Epoch, why commitlog.Reason) (*producerstate.State, error) {
-	state := producerstate.New(producerstate.Options{})
-	if r.Producers != nil {
-		if err := state.Load(r.Producers); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrInvalidPrefix, err)
-		}
+	state, snapshot := producerstate.New(producerstate.Options{}), r.Producers
+	if snapshot == nil {
+		snapshot = state.Snapshot(nil) // Once the log has aborted transactions, a missing snapshot counts as lost.
+	} else if err := state.Load(snapshot); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalidPrefix, err)
 	}
 	remote := commitlog.Remote{StorageID: r.StorageID, Start: r.Start, End: r.End, Epochs: r.Epochs, CheckedEpoch: checked}
-	return state, log.RestartAboveRemote(remote, r.Producers, why)
+	return state, log.RestartAboveRemote(remote, snapshot, why)
 }
 
 // check returns an error unless a replica in the given leader epoch can continue from the prefix.
