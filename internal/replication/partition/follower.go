@@ -246,10 +246,13 @@ func (p *Partition) divergenceLocked(leader EpochEnd) (model.Offset, error) {
 }
 
 // RestartAt empties the log and restarts it at start, because the leader has deleted the records that follow
-// position at.
+// position at. If the log has many segments, each call deletes some of the oldest, and only the last one restarts it.
 //
 // It fails with ErrFencedEpoch, ErrNotFollower, ErrOffline or ErrLeaderLacksCommitted.
 func (p *Partition) RestartAt(at Position, start model.Offset) error {
+	if start >= at.End && p.shrinkBeforeRestart(at, RemotePrefix{Start: start, End: start}) {
+		return nil
+	}
 	return p.truncate(at, func(log *commitlog.Log) error {
 		if err := p.checkTruncationLocked(start); err != nil {
 			return err

@@ -84,12 +84,15 @@ func (r *RemotePrefix) isIn(log *commitlog.Log) (bool, error) {
 }
 
 // RestartAboveRemote empties the log and continues it after the leader's prefix, because the leader no longer has the
-// records that follow position at.
+// records that follow position at. Like RestartAt, it may take several calls.
 //
 // It fails with ErrInvalidPrefix, or as RestartAt does.
 func (p *Partition) RestartAboveRemote(at Position, prefix RemotePrefix) error {
 	if err := prefix.check(p.Config().Tiering.StorageID, at.Epoch); err != nil || prefix.End <= at.End {
 		return err
+	}
+	if p.shrinkBeforeRestart(at, prefix) {
+		return nil
 	}
 	return p.truncate(at, func(log *commitlog.Log) error {
 		state, err := prefix.restart(log, log.Remote().CheckedEpoch, commitlog.ReasonUploaded)

@@ -121,7 +121,11 @@ func (r *Replicas) logLoss(x *replica, p *metadata.Partition) {
 func (h fetcherHost) Truncate(p *partition.Partition, do func() error) error {
 	committed, end, hadConflict := p.HighWatermark(), p.End(), p.HasLossOrConflict()
 	err := do()
-	switch d, onDisk := p.Disk().(*logDir); {
+	d, onDisk := p.Disk().(*logDir)
+	if onDisk {
+		d.retention.ScheduleFileRemoval(p) // The restart of a long log deletes segments as retention does.
+	}
+	switch {
 	case errors.Is(err, partition.ErrLeaderLacksCommitted):
 		if !hadConflict { // The fetcher retries, and the regular heartbeats repeat the report.
 			h.requestLogReport()

@@ -105,6 +105,32 @@ func TestFollowerRestartsAtLeaderLogStart(t *testing.T) {
 	})
 }
 
+func TestFollowerWithManySegmentsRestartsAndRemovesTheirFiles(t *testing.T) {
+	withCluster(t, 2, func(c *testCluster) {
+		c.create("x", 1, nil)
+		for range 30 {
+			c.append("x", 0, "a")
+			c.awaitConvergence("x", 10*time.Second)
+			c.ok(c.mustPartition(2, "x", 0).Roll())
+		}
+		time.Sleep(10 * time.Second) // The follower stores its high watermark.
+		c.kill(2, false)
+		c.append("x", 0, "b")
+		time.Sleep(20 * time.Second) // Wait until the follower has left the ISR.
+		_, err := c.mustPartition(1, "x", 0).DeleteRecords(partition.ToHighWatermark)
+		c.ok(err)
+		c.append("x", 0, "c")
+		c.start(2)
+		c.awaitConvergence("x", 10*time.Second)
+		time.Sleep(5 * time.Minute)
+		d := c.mustPartition(2, "x", 0).Disk().(*logDir)
+		files, err := d.dir.FS().ReadDir(d.dir.LogPath("x-0"))
+		if deleted := d.retention.Deleted().Segments.Load(); err != nil || deleted < 20 || len(files) > 10 {
+			t.Errorf("%d segments were deleted before the restart, and %d files remain: %v", deleted, len(files), err)
+		}
+	})
+}
+
 func TestReplacedDiskIsReplicatedAgain(t *testing.T) {
 	withCluster(t, 3, func(c *testCluster) {
 		c.create("x", 3, nil)

@@ -180,6 +180,13 @@ func (l *Log) Segments() int {
 	return len(l.mu.segments)
 }
 
+// NthBase returns the base offset of the segment that follows the n oldest, or of the active one if there are no more.
+func (l *Log) NthBase(n int) model.Offset {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.segments[min(n, len(l.mu.segments)-1)].base
+}
+
 // Append assigns offsets and the leader epoch to one or more whole batches and appends them in one write. It
 // modifies the base offsets and leader epochs in b, which no checksum covers. The caller has validated the records;
 // Append checks only lengths and offset deltas. now is used to roll segments whose batches have no timestamps.

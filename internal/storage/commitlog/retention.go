@@ -335,22 +335,39 @@ func (l *Log) RecordDeletions(now time.Time, delay time.Duration, stored Recover
 // DeleteExpired removes the files of segments that were deleted at least delay ago (file.delete.delay.ms). It
 // returns the number of segments still pending removal.
 func (l *Log) DeleteExpired(now time.Time, delay time.Duration) (waiting int, err error) {
+	l.mu.Lock()
+	due := l.expiredLocked(now, delay)
+	l.mu.Unlock()
+	for range max(1, due) {
+		var failed error
+		if waiting, failed = l.deleteOldestExpired(now, delay); errors.Is(failed, ErrClosed) {
+			return 0, failed // Another log may now own the directory.
+		}
+		err = errors.Join(err, failed)
+	}
+	return waiting, l.wrap("delete", err)
+}
+
+// deleteOldestExpired removes at most one segment, because Close waits for removal, and so does a truncation that holds
+// its partition's lock.
+func (l *Log) deleteOldestExpired(now time.Time, delay time.Duration) (waiting int, _ error) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	if err := l.Err(); errors.Is(err, ErrClosed) {
-		return 0, err // Another log may now own the directory.
+		return 0, err
 	}
 	l.mu.Lock()
-	due := l.expiredLocked(now, delay)
-	dropped := l.mu.deleted[:due]
-	l.mu.deleted = l.mu.deleted[due:]
+	var dropped []deletedSegment
+	if len(l.mu.deleted) > 0 && now.Sub(l.mu.deleted[0].at) >= delay {
+		dropped, l.mu.deleted = l.mu.deleted[:1], l.mu.deleted[1:]
+	}
 	l.holdLocked(dropped, now)
 	waiting = len(l.mu.deleted)
 	l.mu.Unlock()
-	for _, d := range dropped {
-		err = errors.Join(err, l.removeFiles(d.base, deletedSuffix))
+	if len(dropped) == 0 {
+		return waiting, nil
 	}
-	return waiting, l.wrap("delete", err)
+	return waiting, l.removeFiles(dropped[0].base, deletedSuffix)
 }
 
 // expiredLocked returns how many of the deleted segments were deleted at least delay ago.

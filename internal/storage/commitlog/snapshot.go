@@ -250,6 +250,19 @@ func (l *Log) RecoveryPointStored(m RecoveryPoint) {
 	}
 }
 
+// RemoveSnapshotsOfDeleted removes the snapshots below the first segment, which no recovery can use. Otherwise they stay until
+// the next RecoveryPointStored.
+func (l *Log) RemoveSnapshotsOfDeleted() {
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	if l.Err() != nil {
+		return // Another log may now own the directory.
+	}
+	for _, at := range l.takeObsoleteSnapshots(l.NthBase(0)) {
+		l.removeSnapshot(at) // After an error, the file stays until the log is opened again.
+	}
+}
+
 // takeObsoleteSnapshots returns, once, the snapshots below an offset that are not at the base offset of a segment.
 func (l *Log) takeObsoleteSnapshots(below model.Offset) (obsolete []model.Offset) {
 	l.mu.Lock()
