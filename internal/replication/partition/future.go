@@ -26,12 +26,13 @@ type Future struct {
 }
 
 // OpenFuture opens a future replica, or creates one in an empty directory. It truncates any records that the
-// partition itself lost in a crash.
+// partition itself lost in a crash. o.Log.Interrupted also ends the replay of its producer state.
 func OpenFuture(p *Partition, o Options) (*Future, error) {
 	f := &Future{partition: p, opts: o}
 	if err := f.open(); err != nil {
 		return nil, fmt.Errorf("partition: future replica of %s: %w", p.ID, err)
 	}
+	f.opts.Log.Interrupted = nil // Reopen must not give up after its rename.
 	return f, nil
 }
 
@@ -48,8 +49,8 @@ func (f *Future) open() (err error) {
 	return err
 }
 
-// replayProducers also restores the producer snapshots that recovery has dropped. A resumed move has no recovery point, so
-// that is all of them, and a later truncation would replay the whole log.
+// replayProducers also restores the producer snapshots that recovery has dropped. Without a recovery point that is all
+// of them, and a later truncation would replay the whole log.
 func (f *Future) replayProducers() error {
 	f.producers = producerstate.New(producerstate.Options{})
 	from, err := f.log.ReplayFrom(f.producers.Load)
@@ -57,6 +58,11 @@ func (f *Future) replayProducers() error {
 		return err
 	}
 	return f.log.Scan(from, func(b record.Batch) error {
+		if interrupted := f.opts.Log.Interrupted; interrupted != nil {
+			if err := interrupted(); err != nil {
+				return err
+			}
+		}
 		if base := f.log.BaseOf(b.BaseOffset()); base > from {
 			from = base
 			f.producers.SetHighWatermark(base) // This frees the transactions that have ended.
@@ -202,13 +208,20 @@ func (f *Future) append(at model.Offset) error {
 	return err
 }
 
-// Sync makes the copied data durable, and frees the memory of the segments that were completed before the previous call.
-func (f *Future) Sync() error {
+// Sync makes the copied data durable, and frees the memory of the segments that were completed before the previous call. It
+// passes a recovery point to store, which must make it durable for the next OpenFuture.
+func (f *Future) Sync(store func(commitlog.RecoveryPoint) error) error {
 	if err := f.log.SyncScheduled(iosched.CatchUp); err != nil {
 		return err
 	}
 	// A transaction index stays in memory until a recovery point has stored its checksum.
-	_, err := f.log.Checkpoint(commitlog.NoSnapshot)
+	point, err := f.log.Checkpoint(f.snapshot())
+	if err == nil {
+		err = store(point)
+	}
+	if err == nil {
+		f.log.RecoveryPointStored(point)
+	}
 	if f.log.Idle(); vfs.IsNoSpace(err) {
 		return f.log.Err() // The move waits for space, and the next call tries again.
 	}

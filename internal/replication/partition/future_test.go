@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 	"runtime"
@@ -216,7 +217,7 @@ func copyAndSync(t *testing.T, f *Future) {
 	t.Helper()
 	for f.End() < f.partition.End() {
 		_, err := f.Copy(1)
-		if err = errors.Join(err, f.Sync()); err != nil {
+		if err = errors.Join(err, f.Sync(func(commitlog.RecoveryPoint) error { return nil })); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -303,4 +304,37 @@ func TestTruncationAtTheEndOfAResumedMoveReadsOneSegment(t *testing.T) {
 	if expectAbortedFrom(t, p, firsts...); err != nil || state.Len() != len(firsts) {
 		t.Errorf("producers from the snapshot: %+v, %v", state, err)
 	}
+}
+
+func TestOpenFutureStopsAtAnyRead(t *testing.T) {
+	var count iocount.Counter
+	mem, cfg := vfs.NewMem(), topicConfig(t)
+	cfg.SegmentBytes = oldSegmentBytes
+	p := open(t, mem, cfg)
+	firsts := abortInSegments(t, p, 20)
+	f := openTestFuture(t, mem, p)
+	copyAndSync(t, f)
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for limit := int64(0); ; limit += 5 * oldSegmentBytes {
+		var err error
+		interrupted := func() error {
+			if count.SegmentBytes() > limit {
+				return context.Canceled
+			}
+			return nil
+		}
+		c := count.Measure(func() {
+			f, err = OpenFuture(p, Options{FS: count.Wrap(mem), Dir: "/other/x-0", Config: cfg, Log: commitlog.Options{Interrupted: interrupted}})
+		})
+		if c.SegmentBytes > limit+3*oldSegmentBytes || err != nil && !errors.Is(err, context.Canceled) {
+			t.Fatalf("read %d bytes, although stopped after %d: %v", c.SegmentBytes, limit, err)
+		}
+		if err == nil {
+			break
+		}
+	}
+	promote(t, f)
+	expectAbortedFrom(t, p, firsts...)
 }

@@ -257,7 +257,9 @@ func (r *Replicas) resumeMove(p model.Partition, t *metadata.Topic, fs []foundLo
 			r.opts.Log.Warn("keeping a directory of an offline partition unchanged", "dir", f.path())
 		case isSameTopic && diskOf != f.disk && f.disk.recovery.HasPoints && !taken:
 			taken = true
-			r.enqueueMove(&move{partition: p, to: f.disk, name: f.Name})
+			m := &move{partition: p, to: f.disk, name: f.Name}
+			delete(f.disk.recovery.Points, m.pointKey()) // Otherwise the load would forget it, as that of no assigned partition.
+			r.enqueueMove(m)
 		default:
 			f.disk.retention.RemoveLater(f.Name)
 		}

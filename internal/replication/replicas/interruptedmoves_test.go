@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"context"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/test/iocount"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -134,5 +136,48 @@ func TestOldLogOfMoveIsRemovedAfterLostRename(t *testing.T) {
 			t.Errorf("seed %d: directories in %v", seed, got)
 		}
 		m.kill()
+	}
+}
+
+func TestResumedMoveReadsOnlyItsTail(t *testing.T) {
+	//test:slow
+	const batchBytes, batches = 1 << 19, moveSyncBytes>>19 + 8
+	var target iocount.Counter
+	mem := vfs.NewMem()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	w := newFixture(t, mem)
+	w.paths = []string{"/a", "/b"}
+	w.fsByPath = map[string]vfs.FS{"/b": target.Wrap(mem), "/a": vfs.NewFaulty(mem, func(vfs.Op) error {
+		if w.Replicas != nil {
+			if m := w.moves.copying[partitionX0()]; m != nil && m.size.Load() > moveSyncBytes+2*moveStepBytes {
+				stop()
+			}
+		}
+		return nil
+	})}
+	w.withController()
+	w.start()
+	w.create("x", 1, "segment.bytes=8000000")
+	w.mustAppend("x", 0, batchBytes, batches)
+	w.flush()
+	w.ok(w.Move(partitionX0(), "/b"))
+	w.runAllMoves(ctx)
+	w.kill()
+	w.start() // The move is still queued when this process stops.
+	w.stop()
+	w.start()
+	if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/a", "/b-future"}) {
+		t.Fatal(got)
+	}
+	key := w.activeMove(partitionX0()).pointKey()
+	if c := target.Measure(func() { w.runAllMoves(t.Context()) }); c.SegmentBytes > moveSyncBytes/2 {
+		t.Errorf("read %d bytes of the future replica", c.SegmentBytes)
+	}
+	if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/b"}) || len(w.readAll(partitionX0())) != batches {
+		t.Errorf("%v has %d records", got, len(w.readAll(partitionX0())))
+	}
+	if points, _, err := w.dirs[1].ReadRecoveryPoints(); err != nil || !points[key].IsZero() {
+		t.Errorf("recovery points after the move: %v, %v", points, err)
 	}
 }

@@ -52,7 +52,7 @@ var (
 const (
 	// moveStepBytes is the size of one copy step.
 	moveStepBytes = 1 << 20
-	// moveSyncBytes is the number of bytes copied between syncs, which keeps the final sync short.
+	// moveSyncBytes is the number of bytes copied between recovery points, which keeps the final sync and a resumption short.
 	moveSyncBytes = 64 << 20
 	// moveCaughtUpBytes is the threshold for catching up: the future replica has caught up when a copy step finds fewer
 	// bytes than this.
@@ -74,6 +74,18 @@ type move struct {
 	// from and oldLog are the source disk and the old log, set from step 2 on. Guarded by changing.
 	from   *logDir
 	oldLog *commitlog.Log
+}
+
+// pointKey names the future replica among the recovery points of its disk. The name of its directory is unique, whereas an
+// entry under the partition's name could be taken for that of an old log or of a canceled move on the same disk.
+func (m *move) pointKey() model.Partition {
+	return model.Partition{Topic: m.name, Index: m.partition.Index}
+}
+
+// storePoint makes a recovery point of the future replica durable, so that a resumed move reads only what follows it.
+func (m *move) storePoint(point commitlog.RecoveryPoint) error {
+	m.to.recoveryPoints.Set(m.pointKey(), point)
+	return m.to.recoveryPoints.Write(false)
 }
 
 // moves tracks moves in progress: in copying until step 2, and in finishing afterwards.
@@ -302,6 +314,7 @@ func (r *Replicas) runMove(ctx context.Context, m *move) {
 func (r *Replicas) removeFutureReplica(m *move) {
 	defer m.to.retention.BeginRemoval()()
 	m.to.partitionCount.Add(-1)
+	m.to.recoveryPoints.Forget(m.pointKey())
 	if err := m.to.dir.RemoveLog(m.name); err != nil {
 		r.opts.Log.Error("cannot remove the directory of a future replica", "dir", m.to.dir.LogPath(m.name), "err", err)
 	}
@@ -313,7 +326,8 @@ func (r *Replicas) executeMove(ctx context.Context, m *move) error {
 		return errCancelled
 	}
 	o := m.to.partitionOptions(m.partition, x.Config(), commitlog.Options{Events: m.to.logEventHandler(m.partition)})
-	o.Dir = m.to.dir.LogPath(m.name)
+	o.Dir, o.Log.RecoveryPoint = m.to.dir.LogPath(m.name), m.to.recoveryPoints.Written(m.pointKey())
+	o.Log.Interrupted = ctx.Err
 	f, err := partition.OpenFuture(x.Partition, o)
 	if err != nil {
 		return err
@@ -375,7 +389,7 @@ func (r *Replicas) copyUntilCaughtUp(ctx context.Context, m *move, x *replica, f
 			return nil
 		}
 		if unsynced += n; unsynced >= moveSyncBytes {
-			if err := f.Sync(); err != nil {
+			if err := f.Sync(m.storePoint); err != nil {
 				return err
 			}
 			unsynced = 0
@@ -431,6 +445,7 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 	if r.lookup(m.partition) != x {
 		return errCancelled
 	}
+	m.to.recoveryPoints.Forget(m.pointKey()) // The reopened log forgets the truncations that an older point would need.
 	live := m.to.dir.LogPath(m.partition.String())
 	err = f.Reopen(live, point, func() error { return m.to.dir.PromoteFuture(m.name, m.partition, x.disk.id()) })
 	if err != nil {

@@ -122,6 +122,8 @@ type Options struct {
 	// OpenTxns decodes a snapshot, and returns the first offset of each open transaction. Without it, rebuilding a
 	// transaction index reads all earlier segments, and misses the transactions that began in evicted ones.
 	OpenTxns func(snapshot []byte) (map[model.ProducerID]model.Offset, error)
+	// Interrupted is called often while Open recovers segments. If it returns an error, Open fails with it.
+	Interrupted func() error
 	// Events receives the log's events. It may be called with locks held, so it must not call the log.
 	Events func(Event)
 }
@@ -143,6 +145,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.MaxIndexBytes <= 0 {
 		o.MaxIndexBytes = 10 << 20
+	}
+	if o.Interrupted == nil {
+		o.Interrupted = func() error { return nil }
 	}
 	if o.Events == nil {
 		o.Events = func(Event) {}

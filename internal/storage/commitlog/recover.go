@@ -267,7 +267,12 @@ func (o *opener) rewrite(s *segment, from int64) error {
 	defer h.release()
 	buf := copyBuffers.Get().(*[]byte)
 	defer copyBuffers.Put(buf)
-	_, err = io.CopyBuffer(io.NewOffsetWriter(h, from), io.NewSectionReader(h, from, s.size-from), *buf)
+	const stepBytes = 16 << 20
+	for ; from < s.size && err == nil; from += stepBytes {
+		if err = o.given.Interrupted(); err == nil {
+			_, err = io.CopyBuffer(io.NewOffsetWriter(h, from), io.NewSectionReader(h, from, min(stepBytes, s.size-from)), *buf)
+		}
+	}
 	return err
 }
 

@@ -1,6 +1,8 @@
 package commitlog
 
 import (
+	"cmp"
+
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -142,6 +144,7 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	w.durable, w.sparse = v.evidence.durable, f.gapExplained || o.state.Load().Sparse || o.given.RecoveryPoint.Revision == LegacyRevision
 	w.keptPageCache = o.given.Killed
 	w.nextBase, w.mayOverlap = nextBase, o.given.WrittenByKafka // In a copy, a merged segment may reach into the next one.
+	var interrupted error
 	err = w.run(func(b record.Batch, position, size int64) bool {
 		s.indexHeader(b, position, size, o.given.IndexInterval)
 		v.epochs.add(b)
@@ -149,10 +152,11 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 		if f.end == s.base {
 			f.end, f.firstEpoch = b.End(), b.LeaderEpoch()
 		}
-		return true
+		interrupted = o.given.Interrupted()
+		return interrupted == nil
 	})
 	f.end, f.holes, f.unconfirmed, v.unconfirmed = w.offset, w.holes, w.unconfirmed >= 0, w.unconfirmed
-	return f, err
+	return f, cmp.Or(interrupted, err)
 }
 
 // checkTrustedEnd checks the last segment after a clean shutdown, which leaves Kafka's recovery point at the log end

@@ -94,3 +94,12 @@ func (f countedFile) ReadAt(p []byte, off int64) (int, error) {
 	}
 	return n, err
 }
+
+// Add counts an operation outside the file system, and the bytes that it has read.
+func (c *Counter) Add(readBytes int) {
+	c.operations.Add(1)
+	c.readBytes.Add(int64(readBytes))
+}
+
+// SegmentBytes returns the bytes of segments that the current event has read so far.
+func (c *Counter) SegmentBytes() int64 { return c.segmentBytes.Load() }
