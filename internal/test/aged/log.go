@@ -26,6 +26,8 @@ type Log struct {
 	Age time.Duration
 	// Idempotent gives each segment a producer of its own, which expires after a day.
 	Idempotent bool
+	// Aborts ends each segment with a transaction of one record, and its abort marker.
+	Aborts bool
 }
 
 // logWriter appends a Log.
@@ -79,7 +81,23 @@ func (w *logWriter) appendSegment(i int) error {
 		}
 		err = w.appendRecord(o, epoch, from.Add(time.Duration(w.rng.Int64N(int64(span)))))
 	}
+	if w.Aborts && err == nil {
+		err = w.appendAborted(model.ProducerID(w.Segments+1+i), epoch, from)
+	}
 	return err
+}
+
+func (w *logWriter) appendAborted(id model.ProducerID, epoch model.Epoch, at time.Time) error {
+	if err := w.appendRecord(record.BuilderOptions{Producer: &record.Producer{ID: id}, Transactional: true}, epoch, at); err != nil {
+		return err
+	}
+	marker := record.EndTxnMarker(id, 0, 0, record.Abort, at.UnixMilli())
+	if _, _, err := w.log.Append(marker, epoch, at); err != nil {
+		return err
+	}
+	done, _ := w.producers.Apply(marker)
+	w.producers.SetHighWatermark(w.log.End())
+	return w.log.AppendAborted(commitlog.AbortedTxn{ProducerID: id, First: done.FirstOffset, Last: done.LastOffset, LastStable: done.LastStable})
 }
 
 func (w *logWriter) appendRecord(o record.BuilderOptions, epoch model.Epoch, at time.Time) error {

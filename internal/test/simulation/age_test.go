@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 	"github.com/barnabas-log/barnabas/internal/ops/undelete"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
 	"github.com/barnabas-log/barnabas/internal/test/aged"
 	"github.com/barnabas-log/barnabas/internal/test/iocount"
@@ -60,10 +61,14 @@ type everydayEvent struct {
 
 // These are all the costs that may grow, for each unit of age.
 var (
-	// A tiered log's state holds its leader epochs, and is replaced whole, like Kafka's checkpoint of them.
-	storesRemoteRange = iocount.Cost{ReadBytes: 400}
+	// A log's state holds a checksum of each transaction index, and is replaced whole.
+	storesState = iocount.Cost{ReadBytes: 130}
+	// A tiered log's state also holds its leader epochs, and each upload or deletion replaces it, like Kafka's checkpoint of them.
+	storesRemoteRange = iocount.Cost{ReadBytes: 800}
 	// Nothing but the bucket knows a partition's remote segments.
 	listsBucket = iocount.Cost{Allocations: 25}
+	// Each remote segment's manifest has the log's leader epochs, and a page of records spans many small segments.
+	readsManifests = iocount.Cost{ReadBytes: 1500}
 	// As in Kafka, the greatest timestamp of a segment is read from its indexes, once after each start.
 	readsTimeIndexes = iocount.Cost{ReadBytes: 4000, Operations: 20, Allocations: 130}
 	// The result has an entry for each.
@@ -78,7 +83,7 @@ var (
 	// The job is to read every record of a node, or of the mirrored topics.
 	readsRecords = iocount.Cost{ReadBytes: 9000, Operations: 40, Allocations: 1300}
 	// Both write new metadata, with the kept topics, and start a node. A restore also copies the compacted topic.
-	recoversOrRestores = iocount.Cost{ReadBytes: 5000, Operations: 32, Allocations: 900}
+	recoversOrRestores = iocount.Cost{ReadBytes: 6000, Operations: 32, Allocations: 900}
 )
 
 func everydayEvents() []everydayEvent {
@@ -105,6 +110,7 @@ func clientEvents() []everydayEvent {
 		{name: "first remote read", perAge: listsBucket, run: func(c *agedCluster) { c.readOldest("tiered") }},
 		{name: "first lookup by time", perAge: readsTimeIndexes, run: lookUp},
 		{name: "lookup by time", run: lookUp},
+		{name: "remote lookup by time", run: (*agedCluster).lookUpInBucket},
 		{name: "commit", run: (*agedCluster).commit},
 		{name: "create and delete topics", lasts: 5 * time.Second, run: func(c *agedCluster) {
 			for range 5 {
@@ -127,12 +133,13 @@ func operatorEvents() []everydayEvent {
 		{name: "plan a rebalance", run: asAdmin(func(ctx context.Context, a *admin.Client) error { return errorOnly(reassign.PlanRebalance(ctx, a, 0)) })},
 		{name: "change a setting", lasts: 5 * time.Second, run: func(c *agedCluster) { c.set(dynconfig.BrokerDefaults(), "log.retention.bytes", "1000000000") }},
 		{name: "add a partition", lasts: 5 * time.Second, run: asAdmin(func(ctx context.Context, a *admin.Client) error { return a.AddPartitions(ctx, "plain", 2) })},
-		{name: "trim", lasts: 15 * time.Second, run: asAdmin(func(ctx context.Context, a *admin.Client) error {
+		{name: "trim", perAge: storesState, lasts: 15 * time.Second, run: asAdmin(func(ctx context.Context, a *admin.Client) error {
 			return errorOnly(a.DeleteRecords(ctx, map[model.Partition]model.Offset{{Topic: "plain"}: agedStart + 10, {Topic: "idempotent"}: agedStart + 10}))
 		})},
 		{name: "trim a tiered topic", perAge: storesRemoteRange, lasts: 40 * time.Second, run: asAdmin(func(ctx context.Context, a *admin.Client) error {
 			return errorOnly(a.DeleteRecords(ctx, map[model.Partition]model.Offset{{Topic: "tiered"}: agedStart + 10}))
 		})},
+		{name: "expire remote segments", perAge: storesRemoteRange, lasts: 5 * time.Second, run: (*agedCluster).expireRemoteSegments},
 		{name: "list deleted topics", perAge: listsKeptTopics, run: func(c *agedCluster) { kept = c.deletedTopics() }},
 		{name: "undelete", lasts: 5 * time.Second, run: asAdmin(func(ctx context.Context, a *admin.Client) error {
 			return errorOnly(undelete.Restore(ctx, a.Cluster(), kept[0], "back"))
@@ -150,7 +157,7 @@ func consoleEvents() (events []everydayEvent) {
 		/console/topics/plain/records/0/4294967296 /console/topics/tiered /console/topics/compacted /console/group?id=readers /console/group/lag?id=readers
 		/console/group/reset?id=readers /console/cluster/mirrors /console/cluster/chains /console/schemas
 		/console/new-schema /console/users /console/acls /console/acls/check /console/group/lag/history?id=readers`
-	perAge := map[string]iocount.Cost{"/console/deleted-topics": listsKeptTopics}
+	perAge := map[string]iocount.Cost{"/console/deleted-topics": listsKeptTopics, "/console/topics/tiered": readsManifests}
 	for page := range strings.FieldsSeq(pages) {
 		events = append(events, everydayEvent{name: page, perAge: perAge[page], run: func(c *agedCluster) { c.showPage(page) }})
 	}
@@ -202,8 +209,37 @@ type agedCluster struct {
 	count   iocount.Counter
 	clients map[string]*writer
 	bucket  *faultystore.Store
+	// history is how far the oldest records reach back.
+	history time.Duration
 	// standby is a cluster of its own, which mirrors this one.
 	standby *node
+}
+
+// countedBucket counts each request as a file operation, and the objects that are downloaded as bytes read.
+type countedBucket struct {
+	objstore.Store
+	count *iocount.Counter
+}
+
+func (b countedBucket) Put(ctx context.Context, key string, body objstore.Body) error {
+	b.count.Add(0)
+	return b.Store.Put(ctx, key, body)
+}
+
+func (b countedBucket) Get(ctx context.Context, key string, offset, limit int64) ([]byte, error) {
+	data, err := b.Store.Get(ctx, key, offset, limit)
+	b.count.Add(len(data))
+	return data, err
+}
+
+func (b countedBucket) List(ctx context.Context, prefix, after string) ([]objstore.Object, error) {
+	b.count.Add(0)
+	return b.Store.List(ctx, prefix, after)
+}
+
+func (b countedBucket) Delete(ctx context.Context, key string) error {
+	b.count.Add(0)
+	return b.Store.Delete(ctx, key)
 }
 
 func costsAt(t *testing.T, age int, events []everydayEvent) (costs []iocount.Cost) {
@@ -239,7 +275,7 @@ func (c *agedCluster) prepareCounted(options ...string) *node {
 func (c *agedCluster) startNode(options ...string) {
 	join := strings.Join(c.seeds, ",")
 	n := c.prepareCounted(append(options, "remote.storage.url=s3://bucket/prefix", noBackups)...)
-	n.join, n.remoteStore = join, c.bucket
+	n.join, n.remoteStore = join, countedBucket{c.bucket, &c.count}
 	must(c.t, c.startAll(0, n))
 }
 
@@ -253,6 +289,8 @@ func (c *agedCluster) form() {
 			settings["remote.storage.enable"], settings["local.retention.bytes"] = "true", "1"
 		} else if name == "compacted" {
 			settings["cleanup.policy"] = "compact"
+		} else if name == "plain" {
+			settings["durability"] = "os"
 		}
 		c.create(admin.NewTopic{Name: name, Partitions: 1, Replicas: 3, Config: settings})
 		c.do(moveTo(model.Partition{Topic: name}, 0, 2, 3, 1))
@@ -275,9 +313,10 @@ func (c *Cluster) stopAndAge(t *testing.T, h aged.History, dirs ...string) {
 }
 
 func (c *agedCluster) age(age int) {
-	plain := aged.Log{Start: agedStart, Segments: age, Batches: 8, Epochs: age, Age: time.Duration(age) * 24 * time.Hour}
+	c.history = time.Duration(age) * 24 * time.Hour
+	plain := aged.Log{Start: agedStart, Segments: age, Batches: 8, Epochs: age, Age: c.history}
 	idempotent := plain
-	idempotent.Idempotent = true
+	idempotent.Idempotent, idempotent.Aborts = true, true
 	c.stopAndAge(c.t, aged.History{Topics: map[string]aged.Log{"plain": plain, "idempotent": idempotent, "tiered": idempotent, "compacted": plain}, KeptTopics: age, ExpiredGroups: age}, "/data")
 	must(c.t, c.startAll(0, c.nodes...))
 	time.Sleep(20 * time.Second)
@@ -327,6 +366,27 @@ func (c *agedCluster) readOldest(topics ...string) {
 		if must(c.t, err, errorOf(r.ErrorCode)); len(r.Records) == 0 {
 			c.t.Errorf("no records of %s", name)
 		}
+	}
+}
+
+// lookUpInBucket asks for a time in the middle of the tiered topic's history.
+func (c *agedCluster) lookUpInBucket() {
+	c.do(func(ctx context.Context, a *admin.Client) error {
+		offsets, err := a.OffsetsSince(ctx, time.Now().Add(-c.history/2), "tiered")
+		if o, log := offsets[model.Partition{Topic: "tiered"}], c.nodes[1].logOf(c.t, c.clients["tiered"], 0); err == nil && (o <= log.LogStart() || o >= log.Start()) {
+			c.t.Errorf("offset %d is not between %d and %d", o, log.LogStart(), log.Start())
+		}
+		return err
+	})
+}
+
+// expireRemoteSegments lets retention delete the segments of the first three days.
+func (c *agedCluster) expireRemoteSegments() {
+	log := c.nodes[1].logOf(c.t, c.clients["tiered"], 0)
+	before := log.LogStart()
+	c.set(dynconfig.OfTopic("tiered"), "retention.ms", fmt.Sprint((c.history - 3*24*time.Hour).Milliseconds()))
+	if time.Sleep(40 * time.Second); log.LogStart() <= before {
+		c.t.Errorf("the tiered topic still starts at offset %d", before)
 	}
 }
 

@@ -171,6 +171,7 @@ func replacementEvents() []everydayEvent {
 			return errorOnly(reassign.Drain(ctx, a, 3, false, reassign.Options{}))
 		})},
 		{name: "remove a node", lasts: settles, prepare: func(c *agedCluster) {
+			time.Sleep(2 * time.Minute) // The next recovery point syncs the indexes that the drain has written with durability=os.
 			must(c.t, c.nodes[2].stop())
 			time.Sleep(settles)
 		}, run: asAdmin(func(ctx context.Context, a *admin.Client) error {
@@ -314,7 +315,7 @@ func (c *agedCluster) restoreFromBucket() {
 	must(c.t, err)
 	must(c.t, plan.Write(c.t.Context(), c.count.Wrap(n.disk), "/data"), c.startAll(0, n))
 	time.Sleep(settles)
-	if log := n.logOf(c.t, c.clients["tiered"], 0); log.LogStart() > agedStart+10 || log.End() <= agedStart+10 {
+	if log := n.logOf(c.t, c.clients["tiered"], 0); log.LogStart() > agedStart+40 || log.End() <= agedStart+40 {
 		c.t.Errorf("the tiered topic has the offsets from %d to %d", log.LogStart(), log.End())
 	}
 }
