@@ -280,6 +280,21 @@ func TestFullDiskRejectsAppends(t *testing.T) {
 	}
 }
 
+// A recovery point writes the indexes, for which the records may have left no space.
+func TestFullStoreStopsCleanly(t *testing.T) {
+	h, a := newHarness(t, Options{Sync: true}), part("a", "P")
+	for first := uint64(0); first < 1000; first += 100 {
+		h.append(run(a, first, 100))
+	}
+	usage, err := h.logs.dir.Usage()
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.mem.SetCapacity(usage.Used)
+	h.restart()
+	h.expect(a, 0, 0, 1000)
+}
+
 // Records whose sync failed never count as stored, and other partitions are unaffected.
 func TestFailedSyncIsNotAcknowledged(t *testing.T) {
 	h := newHarness(t, Options{Sync: true})

@@ -158,12 +158,13 @@ func (l *Logs) checkpoint() error {
 		if have, ok := fresh[name]; log.Err() != nil || ok && log.IsCoveredBy(have) && have.Segment == log.ActiveBase() {
 			return
 		}
-		m, err := log.Checkpoint(nil)
-		if err != nil {
-			errs = append(errs, err)
-			return
-		}
-		fresh[name], changed = m, true
+		errs = append(errs, l.dir.WithReserve(func() error {
+			m, err := log.Checkpoint(nil)
+			if err == nil {
+				fresh[name], changed = m, true
+			}
+			return err
+		}))
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(dirty), byNumber) {
 		for _, x := range p.pieces() {
