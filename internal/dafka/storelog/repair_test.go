@@ -155,6 +155,17 @@ func TestShortenedSegmentCostsNoLaterOne(t *testing.T) {
 	h.expect(p, 0, 10, 30)
 }
 
+// zeroTail overwrites the last n bytes of a file with zeros.
+func (h *harness) zeroTail(name string, n int64) {
+	h.Helper()
+	info, err := h.mem.Stat(name)
+	h.ok(err)
+	f, err := h.mem.OpenWrite(name)
+	h.ok(err)
+	_, err = f.WriteAt(make([]byte, n), info.Size-n)
+	h.ok(errors.Join(err, f.Close()))
+}
+
 // A copy of the directory has no valid recovery point, so it cuts a log at zeros.
 func TestRecordsThatFollowDamageSurviveACopy(t *testing.T) {
 	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
@@ -162,10 +173,7 @@ func TestRecordsThatFollowDamageSurviveACopy(t *testing.T) {
 	size := h.find(p).Bytes()
 	h.append(run(p, 10, 10))
 	h.restart()
-	f, err := h.mem.OpenWrite("/store/a-0/" + commitlog.FileName(0, ".log"))
-	h.ok(err)
-	_, err = f.WriteAt(make([]byte, h.find(p).Bytes()-size), size)
-	h.ok(errors.Join(err, f.Close()))
+	h.zeroTail("/store/a-0/"+commitlog.FileName(0, ".log"), h.find(p).Bytes()-size)
 	h.wait(scrubPause)
 	h.append(run(p, 20, 10))
 	backup := h.mem.KillClone()
@@ -181,13 +189,7 @@ func TestRecordsThatFollowADamagedRepairSurviveACopy(t *testing.T) {
 		h.append(run(p, 10, 10))
 		size := h.find(p).Bytes() - before
 		h.restart()
-		name := h.find(p).pieces()[i].Dir() + "/" + commitlog.FileName(model.Offset(10*i), ".log")
-		info, err := h.mem.Stat(name)
-		h.ok(err)
-		f, err := h.mem.OpenWrite(name)
-		h.ok(err)
-		_, err = f.WriteAt(make([]byte, size), info.Size-size)
-		h.ok(errors.Join(err, f.Close()))
+		h.zeroTail(h.find(p).pieces()[i].Dir()+"/"+commitlog.FileName(model.Offset(10*i), ".log"), size)
 		h.wait(scrubPause)
 	}
 	h.append(run(p, 20, 10))
