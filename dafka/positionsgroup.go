@@ -247,8 +247,8 @@ func (g *positionsGroup) save(ctx context.Context, done progress) error {
 	return errors.Join(g.createTopics(ctx, done.since), g.commit(ctx, done), g.renew(ctx))
 }
 
-// refreshForCommit fetches the producers of the topics that get a commit. A topic that has been created again numbers its
-// producers anew, and with the old numbers one producer's position would become another's.
+// refreshForCommit fetches the producers of the topics that get a commit. A topic that has been created again renumbers its
+// producers, and with the old numbers one producer's position would become another's.
 func (g *positionsGroup) refreshForCommit(ctx context.Context, done progress) error {
 	due, topics := g.unsaved(done), map[string]bool{}
 	if g.isExpiring() {
