@@ -39,11 +39,11 @@ func newReader(logs *storelog.Logs, address string, log *slog.Logger) *reader {
 func (r *reader) Respond(a *mesh.Response) {
 	read, now := &a.Read, time.Now()
 	var err error
-	a.Gap, err = r.records.Read(read.Partition, read.First, read.First+uint64(read.Count), func(content []byte, timestamp int64) bool {
+	a.Gap, err = r.records.Read(read.Partition, read.First, read.First+uint64(read.Count), func(content []byte, timestamp int64, e rfc46.Epoch) bool {
 		if len(content) > zmtp.MaxCopied {
 			r.records.Detach() // The socket does not copy large frames.
 		}
-		return a.Add(content, a.AgeOf(timestamp, now))
+		return a.Add(content, a.AgeOf(timestamp, now), e)
 	})
 	if err != nil && now.Sub(r.errorLoggedAt) >= errorLogInterval {
 		r.errorLoggedAt = now
@@ -54,6 +54,11 @@ func (r *reader) Respond(a *mesh.Response) {
 // Locate implements [mesh.Source].
 func (r *reader) Locate(p rfc46.Partition, before time.Time) (rfc46.Mark, bool) {
 	return r.records.Locate(p, before), true
+}
+
+// EpochAt implements [mesh.Source].
+func (r *reader) EpochAt(p rfc46.Partition, sequence uint64) rfc46.Epoch {
+	return r.logs.EpochAt(p, sequence)
 }
 
 // Unverified implements [mesh.Source].

@@ -74,7 +74,7 @@ func (s *Store) join(c *dafka.Config, members *mesh.MembersFile, log *slog.Logge
 	s.reader = newReader(s.logs, reads, log)
 	s.writer = newWriter(s.logs, s.reader, members, rfc46.WriterOptions{
 		Address: s.logs.Address(), Reader: reads, Retention: c.Store.RetentionTime, HeadRequestInterval: mesh.HeadRequestBeacons * c.Beacon.Interval,
-		Location: members.Location(), Members: members.Load(),
+		Location: members.Location(), Members: members.Load(), Log: s.logs,
 	}, log)
 	if err := s.reader.Join(reads, o); err != nil {
 		return err

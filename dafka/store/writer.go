@@ -137,12 +137,13 @@ func (w *writer) turn() bool {
 	w.reader.SetMembers(w.work.Members)
 	w.node.Publish(w.work.Sends)
 	w.logs.Forget(w.work.Forgotten)
+	w.logs.Split(w.work.Splits)
 	if len(w.work.Runs) > 0 {
 		w.logs.Append(w.work.Runs)
 	}
 	w.work.Clear()
 	w.storing = mesh.Release(w.storing)
-	return len(w.work.Runs) > 0
+	return len(w.work.Runs)+len(w.work.Splits) > 0
 }
 
 // drainEffects is the part of a turn that holds the lock. It copies the effects, because the state machine keeps

@@ -81,9 +81,9 @@ func (r *reader) Respond(a *mesh.Response) {
 	clusterNow := now.Add(r.bridge.clockOffset())
 	gap, err := r.logReader.read(p, first, first+uint64(a.Read.Count), func(sequence uint64, content []byte) bool {
 		if p.published {
-			return a.Add(content, rfc46.AgeOf(p.timeOf(sequence), now))
+			return a.Add(content, rfc46.AgeOf(p.timeOf(sequence), now), rfc46.Epoch{})
 		}
-		return a.Add(content, a.AgeOf(r.logReader.timestamp, clusterNow))
+		return a.Add(content, a.AgeOf(r.logReader.timestamp, clusterNow), rfc46.Epoch{})
 	})
 	a.Flush()
 	if a.IsEmpty() {
@@ -118,6 +118,9 @@ func (r *reader) Locate(of rfc46.Partition, before time.Time) (rfc46.Mark, bool)
 	}
 	return found, true
 }
+
+// EpochAt implements [mesh.Source].
+func (r *reader) EpochAt(rfc46.Partition, uint64) rfc46.Epoch { return rfc46.Epoch{} }
 
 // Unverified implements [mesh.Source]. A topic may have gaps where the bridge has skipped records, and only a read finds them.
 func (r *reader) Unverified() bool { return true }

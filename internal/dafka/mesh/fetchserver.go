@@ -106,9 +106,15 @@ func (a *Response) Expected() uint64 { return a.Next + uint64(len(a.server.sends
 
 // Add queues a record and reports whether the requester accepts more. content must stay valid until the response is
 // flushed. age is 0 if it is unknown.
-func (a *Response) Add(content []byte, age rfc46.Age) bool {
+func (a *Response) Add(content []byte, age rfc46.Age, e rfc46.Epoch) bool {
 	d := a.server
-	d.sends = append(d.sends, rfc46.Send{Message: a.Read.Message(a.Expected(), age), Content: content})
+	if !a.Read.Wants(e) {
+		if a.Expected() == a.Read.First {
+			a.Gap = a.Read.First + 1
+		}
+		return false
+	}
+	d.sends = append(d.sends, rfc46.Send{Message: a.Read.Message(a.Expected(), age, e), Content: content})
 	if len(d.sends) == sendChunk {
 		a.Flush()
 	}
@@ -140,9 +146,7 @@ func (a *Response) Flush() {
 type Source interface {
 	// Respond adds some of the records that a.Read asks for, or says in a why it cannot.
 	Respond(a *Response)
-	// Locate returns the last record that is known to have arrived before a time, or the zero Mark. It reports false
-	// if it cannot look now.
-	Locate(p rfc46.Partition, before time.Time) (rfc46.Mark, bool)
+	rfc46.Index
 	// Unverified returns the value of [rfc46.Detail.Unverified]. It must not block.
 	Unverified() bool
 }
@@ -160,9 +164,9 @@ func (d *FetchServer) serveLookups(source Source) {
 	lookups := d.Machine.TakeLookups()
 	d.Unlock()
 	for i := range lookups {
-		if found, ok := source.Locate(lookups[i].Partition, lookups[i].Before); ok {
+		if found, e, ok := lookups[i].Find(source); ok {
 			d.Lock()
-			d.Machine.Found(&lookups[i], found)
+			d.Machine.Found(&lookups[i], found, e)
 			d.publishUnlock()
 		}
 	}

@@ -2,6 +2,7 @@
 package outbox
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -58,6 +59,8 @@ type identity struct {
 	Restarts  []rfc46.Mark `json:"restarts,omitempty"`
 	// Mount is the [vfs.Capabilities.PageCache] of the last start. While it stays the same, nothing was rolled back.
 	Mount uint64 `json:"mount,omitempty"`
+	// Epochs are those of the records from the last acknowledged one on.
+	Epochs []rfc46.Epoch `json:"epochs,omitempty"`
 	rfc46.Confirmation
 	Stores rfc46.Members `json:"stores,omitempty"`
 }
@@ -69,6 +72,8 @@ const (
 	outboxLog        = "records"
 	outboxSegment    = 16 << 20
 	outboxBatch      = 1 << 20 // Bytes of content in a batch, unless one record is larger.
+	// maxEpochs limits the identity file of a producer that needs no acknowledgements. Earlier records are served without an epoch.
+	maxEpochs = 64
 )
 
 var errCopy = errors.New("the directory is a copy, or may have lost unsynced records")
@@ -108,11 +113,13 @@ func (o *Outbox) resume() (*rfc46.ProducerState, error) {
 		o.changeAddress(errCopy)
 	case isRemounted && o.End() == 0: // There is no partition to continue.
 		o.id.Address, o.id.Restarts = o.opts.NewAddress(), nil
+		o.beginEpoch(0)
 	default:
 		o.id.Restarts = slices.DeleteFunc(o.id.Restarts, func(m rfc46.Mark) bool { return m.Sequence >= o.End() })
 		o.id.Restarts = append(o.id.Restarts, rfc46.Mark{Sequence: o.End(), Time: o.opts.Now()})
-		if isRemounted && o.id.Withheld == 0 {
-			o.id.Withheld = o.End()
+		if isRemounted {
+			o.id.Withheld = min(cmp.Or(o.id.Withheld, o.End()), o.End())
+			o.beginEpoch(o.id.Withheld)
 		}
 	}
 	if o.id.Mount, o.id.PageCache = mount, 0; !o.opts.Sync {
@@ -121,12 +128,29 @@ func (o *Outbox) resume() (*rfc46.ProducerState, error) {
 	return o.begin()
 }
 
+// beginEpoch gives the records from a sequence number on a new epoch. They must not have been published.
+func (o *Outbox) beginEpoch(base uint64) {
+	e := rfc46.Epoch{Base: base}
+	earlier := slices.DeleteFunc(o.id.Epochs, func(e rfc46.Epoch) bool { return e.Base >= base })
+	for len(earlier) > 1 && (earlier[1].Base < uint64(o.id.First-o.id.Base) || len(earlier) >= maxEpochs) {
+		earlier = earlier[1:]
+	}
+	if len(earlier) > 0 {
+		e.Parent = earlier[len(earlier)-1].ID
+	}
+	e.ID = rfc46.ProducerEpochID(e.Parent, o.opts.Now(), o.opts.NewAddress())
+	o.id.Epochs = append(earlier, e)
+}
+
 // begin saves the identity, and returns the state of the producer that has it.
 func (o *Outbox) begin() (*rfc46.ProducerState, error) {
+	if len(o.id.Epochs) == 0 { // An earlier release has published these records without an epoch.
+		o.beginEpoch(o.End())
+	}
 	if err := o.save(); err != nil {
 		return nil, err
 	}
-	state := &rfc46.ProducerState{First: uint64(o.id.First - o.id.Base), Restarts: o.id.Restarts, Confirmation: o.id.Confirmation, Members: o.id.Stores}
+	state := &rfc46.ProducerState{First: uint64(o.id.First - o.id.Base), Restarts: o.id.Restarts, Epochs: o.id.Epochs, Confirmation: o.id.Confirmation, Members: o.id.Stores}
 	if o.id.Withheld > 0 {
 		state.Confirmation.Withheld = min(max(o.id.Withheld, state.First), o.End()) // The file may be damaged.
 	}
@@ -179,6 +203,7 @@ func (o *Outbox) changeAddress(reason error) {
 	was := o.id.Address
 	o.id.First = max(o.id.First, o.log.Start())
 	o.id.Address, o.id.Base, o.id.Restarts, o.id.Withheld, o.id.Waited = o.opts.NewAddress(), o.id.First, nil, 0, 0
+	o.beginEpoch(0)
 	if was != "" {
 		o.opts.Log.Warn("continuing in a new partition", "reason", reason, "dir", o.opts.Dir, "was", was, "producer", o.id.Address)
 	}

@@ -8,6 +8,7 @@ import (
 // An ACK names a sequence number, not a record. If a durable producer's directory was rolled back, the producer reuses
 // sequence numbers, and a store would acknowledge the records that had them before. So an ACK counts past a restart of
 // the producer only when its store has shown, in response to a SEEK, that it had no such records before that restart.
+// That check needs no epochs, which begin only when the file system was mounted again, and which some stores do not know.
 
 // storeAck is what a store has acknowledged.
 type storeAck struct {
@@ -21,7 +22,7 @@ type storeAck struct {
 const maxStores = 256
 
 func (p *Producer) ack(m *Message, from string) {
-	if len(p.restarts) > 0 && m.Sequence >= p.published() {
+	if len(p.restarts) > 0 && m.Sequence >= p.published() || p.isContradicted(m) {
 		p.abandoned = ErrRolledBack
 		return
 	}
@@ -43,7 +44,19 @@ func (p *Producer) ack(m *Message, from string) {
 		end = min(end, gap.From)
 	}
 	a.node, a.end = from, end
+	p.check.storeEnd = max(p.check.storeEnd, end)
 	p.applyAck(a)
+}
+
+// isContradicted reports whether a store has another branch where the buffered records would go. If that branch ends earlier, the
+// store gets a longer one from the stores that have acknowledged more.
+func (p *Producer) isContradicted(ack *Message) bool {
+	for t := range ack.tips() {
+		if t.Last+1 >= p.First() && t.ID.Contradicts(p.epochAt(t.Last).ID) {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *Producer) ackOf(store string) *storeAck {

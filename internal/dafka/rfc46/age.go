@@ -87,14 +87,14 @@ func (t *Timeline) TimeOf(sequence uint64) time.Time {
 }
 
 // position returns the response to a SEEK.
-func position(now time.Time, seek *Message, found Mark, store string) Send {
+func position(now time.Time, seek *Message, found Mark, e Epoch, store string) Send {
 	return Send{Message: Message{
 		Kind: Position, Topic: seek.Address, Address: seek.Topic, Subject: seek.Subject,
-		Sequence: found.Sequence, First: seek.Sequence, Age: AgeOf(found.Time, now), Detail: &Detail{Store: store},
+		Sequence: found.Sequence, First: seek.Sequence, Age: AgeOf(found.Time, now), Epoch: e, Detail: &Detail{Store: store},
 	}}
 }
 
-// cloneSeek returns a copy of a SEEK that does not alias its frame.
+// cloneSeek returns a copy of a SEEK or GET-EPOCH that does not alias its frame.
 func cloneSeek(m *Message) Message {
 	return Message{Topic: slices.Clone(m.Topic), Address: slices.Clone(m.Address), Subject: slices.Clone(m.Subject), Sequence: m.Sequence, Age: m.Age}
 }

@@ -67,7 +67,7 @@ func TestStoreAcknowledgesAndServesEarlierRecords(t *testing.T) {
 		r.ServeHeads(100)
 		for read, ok := r.Next(100); ok; read, ok = r.Next(100) {
 			for i := range uint64(read.Count) {
-				m := read.Message(read.First+i, 0)
+				m := read.Message(read.First+i, 0, Epoch{})
 				c.Handle(startTime, &m, log[m.Sequence], "R")
 			}
 			r.Served(read, read.First+uint64(read.Count))

@@ -116,7 +116,7 @@ func BenchmarkReader(b *testing.B) {
 	next := read.First
 	b.ReportAllocs()
 	for b.Loop() {
-		m := read.Message(next, 0)
+		m := read.Message(next, 0, Epoch{})
 		frame = Append(frame[:0], &m)
 		if next++; next == read.First+uint64(read.Count) {
 			r.Served(read, next)

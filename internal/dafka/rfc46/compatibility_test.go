@@ -59,7 +59,7 @@ func TestCConsumerCatchesUp(t *testing.T) {
 	give(r.Drain())
 	for read, ok := r.Next(1000); ok; read, ok = r.Next(1000) {
 		for i := range uint64(read.Count) {
-			m := read.Message(read.First+i, 0)
+			m := read.Message(read.First+i, 0, Epoch{})
 			if q := c.handle(startTime, &m); q != nil {
 				r.Handle(q)
 			}

@@ -7,7 +7,9 @@ import (
 
 // A directory whose volume was rolled back looks like one whose machine was rebooted. So after either, a durable producer
 // withholds its new records until the stores have confirmed that their sequence numbers are unused. Otherwise it continues
-// in a new partition.
+// in a new partition. That prevents nearly all branches, which cost duplicates, and which C nodes do not notice.
+//
+// Some store must also have all earlier records. Only the last epoch can then be known to consumers alone, so their History suffices.
 
 // Confirmation is the part of that check that a producer saves.
 type Confirmation struct {
@@ -97,7 +99,7 @@ func (p *Producer) confirm() {
 	switch c.checkedAt = p.now; {
 	case p.abandoned != nil || !p.confirmAt().IsZero():
 	case len(p.members.Absent(c.Excused)) == 0 && p.First() > 0, // Its stores are of a kind that does not respond.
-		len(p.Awaited()) < p.opts.MinAcks && len(c.stores) > 0 && c.storeEnd >= p.First():
+		len(p.Awaited()) < p.opts.MinAcks && len(c.stores) > 0 && c.storeEnd >= c.Withheld:
 		c.Withheld, c.Waited, p.headAt = 0, 0, p.now
 	case canStore && c.Waited >= p.opts.ConfirmTimeout && p.First() == c.Withheld && p.Next() > c.Withheld:
 		p.abandoned = ErrUnconfirmed // The earlier records are acknowledged, so none is published twice.

@@ -30,6 +30,8 @@ type ConsumerOptions struct {
 	// Positions holds the next sequence number per partition, saved by an earlier incarnation. Each is at most
 	// MaxSequence+1.
 	Positions map[Partition]uint64
+	// Histories holds the epochs before those positions. The consumer takes ownership of the elements.
+	Histories map[Partition]History
 	// Since holds the time of each topic's first subscription, if an earlier incarnation made it.
 	Since map[string]time.Time
 	// Retry is the initial fetch retry backoff (default 1 s). It doubles up to MaxRetry (default 8 s).
@@ -51,10 +53,12 @@ type ConsumerOptions struct {
 	Chunk int // For tests; 0 means chunkSize.
 }
 
-// Delivery is a record for the application.
+// Delivery is a record for the application. To resume after it, add it to the partition's [History], and take the next sequence
+// number as the position. That number goes back if the record is of another branch.
 type Delivery struct {
 	Partition
 	Sequence uint64
+	Epoch    Epoch
 	// Content aliases the slice passed to Handle.
 	Content []byte
 }
@@ -95,8 +99,9 @@ type Consumer struct {
 	fetcher
 	all           []*trackedPartition // All partitions, in order of discovery.
 	known         map[Partition]*trackedPartition
-	last          *trackedPartition // Partition of the last message.
-	headRequestAt time.Time         // Time of the next head request, or zero.
+	last          *trackedPartition   // Partition of the last message.
+	catchingUp    []*trackedPartition // The partitions that may be fetching missed records.
+	headRequestAt time.Time           // Time of the next head request, or zero.
 	// overLimit counts messages dropped because of MaxPartitions.
 	overLimit uint64
 	out       ConsumerEffects
@@ -110,6 +115,9 @@ type trackedPartition struct {
 	// since is the time before which records are old. It is zero once the start is known.
 	since time.Time
 	seen  int // Consumer.rounds at the last message.
+
+	history History
+	missed  *missed // Nil unless it is fetching the records of another branch.
 }
 
 // NewConsumer returns a consumer without topics.
@@ -120,7 +128,7 @@ func NewConsumer(o ConsumerOptions) *Consumer {
 	c.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 5*time.Second), o.GapTimeout, o.Chunk)
 	c.awaitsStores = true
 	for _, p := range slices.SortedFunc(maps.Keys(o.Positions), Partition.Compare) {
-		c.track(p, o.Positions[p])
+		c.track(p, o.Positions[p]).history = o.Histories[p]
 	}
 	return c
 }
@@ -162,6 +170,7 @@ func (c *Consumer) updateWanted() {
 	for _, f := range c.all {
 		if f.wanted = c.wants(f.Subject); !f.wanted {
 			c.stopFetch(&f.cursor)
+			c.endMissed(f)
 		}
 	}
 }
@@ -222,7 +231,9 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 			c.position(now, m)
 		case End:
 			if f := c.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]; f != nil {
-				c.noteEnd(&f.cursor, m)
+				if c.noteEnd(&f.cursor, m); f.missed != nil {
+					c.noteEnd(&f.missed.cursor, m)
+				}
 			}
 		default:
 			c.sendHello(m.Address)
@@ -235,9 +246,10 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 func (c *Consumer) record(now time.Time, m *Message, content []byte) {
 	f := c.find(now, m)
 	switch {
-	case f == nil || m.Sequence < f.next:
+	case f == nil:
+	case m.Epoch.ID != 0 && !c.checkBranch(now, f, m, content), m.Sequence < f.next:
 	case m.Sequence == f.next:
-		c.out.Deliveries = append(c.out.Deliveries, Delivery{Partition: f.Partition, Sequence: m.Sequence, Content: content})
+		c.deliver(f, m, content)
 		c.advance(now, &f.cursor)
 		if !f.since.IsZero() {
 			c.begin(now, f)
@@ -248,8 +260,15 @@ func (c *Consumer) record(now time.Time, m *Message, content []byte) {
 	}
 }
 
+func (c *Consumer) deliver(f *trackedPartition, m *Message, content []byte) {
+	c.out.Deliveries = append(c.out.Deliveries, Delivery{f.Partition, m.Sequence, m.Epoch, content})
+	if m.Epoch.ID != 0 {
+		f.history = f.history.Add(m.Epoch, m.Sequence)
+	}
+}
+
 func (c *Consumer) head(now time.Time, m *Message) {
-	if f := c.find(now, m); f != nil {
+	if f := c.find(now, m); f != nil && c.follows(now, f, m) {
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
 	}
@@ -263,12 +282,20 @@ func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 	if f == nil {
 		return
 	}
-	f.markPublished(m.Sequence)
-	c.fetchIfMissing(now, &f.cursor)
 	isStore := !m.isFromProducer(from)
-	c.hasResponse = c.hasResponse || isStore
-	if h := m.Holding(); isStore || h.Start <= f.next || m.Detail != nil && m.Detail.Unstored {
-		c.noteHolding(now, &f.cursor, m, h.Start)
+	if c.hasResponse = c.hasResponse || isStore; f.missed != nil {
+		c.noteSource(now, &f.missed.cursor, m, isStore)
+	}
+	if c.follows(now, f, m) {
+		f.markPublished(m.Sequence)
+		c.fetchIfMissing(now, &f.cursor)
+		c.noteSource(now, &f.cursor, m, isStore)
+	}
+}
+
+func (c *Consumer) noteSource(now time.Time, cur *cursor, head *Message, isStore bool) {
+	if h := head.Holding(); isStore || h.Start <= cur.next || head.Detail != nil && head.Detail.Unstored {
+		c.noteHolding(now, cur, head, h.Start)
 	}
 }
 
@@ -307,7 +334,7 @@ func (c *Consumer) discover(now time.Time, m *Message) *trackedPartition {
 
 func (c *Consumer) track(p Partition, next uint64) *trackedPartition {
 	f := &trackedPartition{cursor: newCursor(p), wanted: c.wants(p.Subject)}
-	f.next, f.end = next, next
+	f.next, f.end = max(f.next, next), max(f.end, next)
 	c.known[p] = f
 	c.all = append(c.all, f)
 	return f
@@ -316,7 +343,14 @@ func (c *Consumer) track(p Partition, next uint64) *trackedPartition {
 // Tick runs the timers that are due.
 func (c *Consumer) Tick(now time.Time) {
 	c.tick(now, func(cur *cursor, to uint64) {
+		if cur.bounded {
+			to = min(to, cur.end)
+		}
 		c.out.Skips = append(c.out.Skips, Skip{Partition: cur.Partition, From: cur.next, To: to})
+	})
+	c.catchingUp = slices.DeleteFunc(c.catchingUp, func(f *trackedPartition) bool {
+		c.continueMissed(now, f)
+		return f.missed == nil
 	})
 	if c.headRequestAt.IsZero() || now.Before(c.headRequestAt) {
 		return
@@ -345,6 +379,7 @@ func (c *Consumer) forgetExpired() {
 			return false
 		}
 		c.stopFetch(&f.cursor)
+		c.endMissed(f)
 		delete(c.known, f.Partition)
 		c.out.Forgotten = append(c.out.Forgotten, f.Partition)
 		return true

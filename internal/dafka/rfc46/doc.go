@@ -37,4 +37,5 @@
 //   - Heads and ACKs say which records a store lacks ([Holding]), and stores fill these gaps from each other.
 //   - Records and heads have an [Age], from which a consumer knows what was published after it subscribed.
 //   - Nodes know the [Members] of the mesh, so they can tell a store that is down from lost records.
+//   - Records have an [Epoch], so nodes notice sequence numbers that were used twice, and keep both records.
 package rfc46

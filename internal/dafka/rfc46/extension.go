@@ -5,22 +5,28 @@ import "encoding/binary"
 // extensionTag begins the bytes that Barnabas adds after a message's last field, where other nodes ignore them.
 const extensionTag = 0xba
 
-// maxGaps limits the gaps in a message.
-const maxGaps = 1024
+// maxGaps and maxTips limit the gaps in a message, and the tips of the ranges between them.
+const (
+	maxGaps = 1024
+	maxTips = maxGaps + 1
+)
 
 // Detail describes the sender of a message, and what it has of the partition.
 type Detail struct {
 	// Store identifies the sending store, and is empty if a producer sends. The nodes of a cluster are one store.
 	Store string
-	// Start and Gaps are those of a store's [Holding]. A producer's Start is its first buffered record.
+	// Start, Gaps and Tips are those of a store's [Holding]. A producer's Start is its first buffered record.
 	Start uint64
 	Gaps  Ranges
+	Tips  []Tip
 	// ReleasedAge is the age of the record before a producer's Start.
 	ReleasedAge Age
 	// Unstored says that a producer releases records without an acknowledgement.
 	Unstored bool
 	// Unverified says that a store has not read all its records since it started, so it may have unknown gaps.
 	Unverified bool
+	// IsPublisher says that the sender leads the published partition, and knows its cluster's controller.
+	IsPublisher bool
 	// Members are the stores that the sender knows. A store's head has them only with Gaps.
 	Members Members
 }
@@ -28,9 +34,14 @@ type Detail struct {
 const (
 	flagUnstored = 1 << iota
 	flagUnverified
+	flagPublisher
+	flagEpoch
+	flagTips
+	// flagOnlyEpoch saves a record its Detail. The empty fields are there for the nodes that know no epochs.
+	flagOnlyEpoch
 )
 
-func (m *Message) isExtended() bool { return m.Age != 0 || m.Detail != nil }
+func (m *Message) isExtended() bool { return m.Age != 0 || m.Detail != nil || m.Epoch.ID != 0 }
 
 // isFromProducer reports whether a head is the producer's own. from is the sender according to its beacon.
 func (m *Message) isFromProducer(from string) bool {
@@ -43,16 +54,14 @@ func (m *Message) isFromProducer(from string) bool {
 func (m *Message) appendExtension(dst []byte) []byte {
 	dst = binary.AppendUvarint(append(dst, extensionTag), uint64(m.Age))
 	d := m.Detail
-	if d == nil {
+	if d == nil && m.Epoch.ID == 0 {
 		return dst
 	}
-	var flags uint64
-	if d.Unstored {
-		flags |= flagUnstored
+	flags := flagIf(m.Epoch.ID != 0, flagEpoch)
+	if d == nil {
+		d, flags = &Detail{}, flags|flagOnlyEpoch
 	}
-	if d.Unverified {
-		flags |= flagUnverified
-	}
+	flags |= flagIf(d.Unstored, flagUnstored) | flagIf(d.Unverified, flagUnverified) | flagIf(d.IsPublisher, flagPublisher) | flagIf(len(d.Tips) > 0, flagTips)
 	dst = appendName(dst, d.Store)
 	for _, n := range [...]uint64{flags, d.Start, uint64(d.ReleasedAge), uint64(len(d.Gaps))} {
 		dst = binary.AppendUvarint(dst, n)
@@ -60,10 +69,26 @@ func (m *Message) appendExtension(dst []byte) []byte {
 	for _, gap := range d.Gaps {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, gap.From), gap.To)
 	}
-	if len(d.Members) > 0 {
+	if len(d.Members) > 0 || flags&(flagEpoch|flagTips) != 0 {
 		dst = d.Members.appendTo(dst)
 	}
+	if flags&flagEpoch != 0 {
+		dst = m.Epoch.Append(dst)
+	}
+	if flags&flagTips != 0 {
+		dst = binary.AppendUvarint(dst, uint64(len(d.Tips)))
+	}
+	for _, t := range d.Tips {
+		dst = t.Append(binary.AppendUvarint(dst, t.Last))
+	}
 	return dst
+}
+
+func flagIf(isSet bool, flag uint64) uint64 {
+	if isSet {
+		return flag
+	}
+	return 0
 }
 
 func appendName(dst []byte, name string) []byte { return append(append(dst, byte(len(name))), name...) }
@@ -75,7 +100,7 @@ func (m *Message) parseExtension(b []byte) error {
 		return v.err
 	}
 	store, flags := v.name(), v.next(0, MaxSequence)
-	d := &Detail{Store: store, Unstored: flags&flagUnstored != 0, Unverified: flags&flagUnverified != 0}
+	d := Detail{Store: store, Unstored: flags&flagUnstored != 0, Unverified: flags&flagUnverified != 0, IsPublisher: flags&flagPublisher != 0}
 	d.Start = v.next(0, m.Sequence+1)
 	d.ReleasedAge = Age(v.next(0, uint64(maxAge)))
 	for n, least := v.next(0, maxGaps), d.Start; n > 0 && v.err == nil; n-- {
@@ -86,7 +111,20 @@ func (m *Message) parseExtension(b []byte) error {
 	if len(v.rest) > 0 {
 		d.Members = parseMembers(&v)
 	}
-	m.Detail = d
+	if flags&flagEpoch != 0 {
+		if e := v.epoch(m.Sequence); e.ID != 0 {
+			m.Epoch = e
+		}
+	}
+	if flags&flagTips != 0 {
+		for n := v.next(0, maxTips); n > 0 && v.err == nil; n-- {
+			last := v.next(0, m.Sequence)
+			d.Tips = append(d.Tips, Tip{v.epoch(last), last})
+		}
+	}
+	if flags&flagOnlyEpoch == 0 {
+		m.Detail = new(d)
+	}
 	return v.err
 }
 

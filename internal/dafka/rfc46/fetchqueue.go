@@ -5,6 +5,7 @@ type fetchRequest struct {
 	requester []byte
 	partition int // The reader's partition number; 0 in a producer.
 	next, end uint64
+	wanted    EpochID // If not 0, only this epoch's records are served.
 }
 
 // requestKey identifies a request. A new request for a partition replaces the same requester's earlier one.
@@ -26,19 +27,19 @@ func newFetchQueue(limit int) fetchQueue {
 	return fetchQueue{max: limit, known: map[requestKey]*fetchRequest{}}
 }
 
-// add adds a request and reports whether there was space for it.
-func (q *fetchQueue) add(requester []byte, partition int, next, end uint64) bool {
+// add adds a request and returns it, or nil if there is no space.
+func (q *fetchQueue) add(requester []byte, partition int, next, end uint64) *fetchRequest {
 	if old := q.known[requestKey{string(requester), partition}]; old != nil {
 		old.next, old.end = next, end
-		return true
+		return old
 	}
 	if len(q.ring) >= q.max {
-		return false
+		return nil
 	}
 	it := &fetchRequest{requester: append([]byte(nil), requester...), partition: partition, next: next, end: end}
 	q.known[requestKey{string(requester), partition}] = it
 	q.ring = append(q.ring, it)
-	return true
+	return it
 }
 
 // pick returns the next request to serve, or nil.

@@ -3,6 +3,7 @@ package rfc46
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -70,12 +71,25 @@ func (s Ranges) From(sequence uint64) (Range, bool) {
 	return Range{}, false
 }
 
+// around returns the range that has a number, if any.
+func (s Ranges) around(sequence uint64) (Range, bool) {
+	at := sort.Search(len(s), func(i int) bool { return s[i].To > sequence })
+	if at == len(s) || s[at].From > sequence {
+		return Range{}, false
+	}
+	return s[at], true
+}
+
 // Holding is what a store has of a partition: the records in [Start, End), except for Gaps.
 type Holding struct {
 	// Retention has deleted the records before Start, so the store does not want them back.
 	Start, End uint64
 	// Gaps are the records that the store has missed, or that are damaged.
 	Gaps Ranges
+	// Tips are the last records of the held ranges, in order, except for those without an epoch.
+	Tips []Tip
+	// IsPublisher is the value of [Detail.IsPublisher].
+	IsPublisher bool
 	// Time is when the last record arrived in the mesh's stores, or later. It is zero if that is unknown.
 	Time time.Time
 }
@@ -94,14 +108,15 @@ func (h *Holding) next(sequence uint64) uint64 {
 
 // detail returns the description of h for a message. With too many gaps, it claims fewer records than the store has.
 func (h *Holding) detail(store string, members Members) *Detail {
-	gaps := h.Gaps
+	gaps, tips := h.Gaps, h.Tips
 	if len(gaps) > maxGaps {
 		gaps = gaps.Union(Span(gaps[maxGaps-1].From, gaps[len(gaps)-1].To))
+		tips = slices.DeleteFunc(slices.Clone(tips), func(t Tip) bool { _, isHidden := gaps.around(t.Last); return isHidden })
 	}
-	return &Detail{Store: store, Start: h.Start, Gaps: gaps, Members: members}
+	return &Detail{Store: store, Start: h.Start, Gaps: gaps, Tips: tips, IsPublisher: h.IsPublisher, Members: members}
 }
 
-// Holding returns what the sender of a head claims to have, without the time.
+// Holding returns what the sender of a head claims to have, without the time and the tips.
 func (m *Message) Holding() Holding {
 	if d := m.Detail; d != nil {
 		return Holding{Start: d.Start, End: m.Sequence + 1, Gaps: d.Gaps}

@@ -76,11 +76,12 @@ func (f *trackedPartition) isOld(now time.Time, age Age) bool {
 
 // passOld moves f past the record that a message names, if that is old.
 func (c *Consumer) passOld(now time.Time, f *trackedPartition, m *Message) {
-	switch {
-	case m.Sequence < f.next || !f.isOld(now, m.Age):
-	case m.Sequence == f.next:
+	if m.Sequence < f.next || !f.isOld(now, m.Age) {
+		return
+	}
+	if f.history = f.history.Add(m.lastEpoch(), m.Sequence); m.Sequence == f.next {
 		c.advance(now, &f.cursor)
-	default:
+	} else {
 		c.moveTo(now, &f.cursor, m.Sequence+1)
 	}
 }
@@ -93,7 +94,9 @@ func (c *Consumer) position(now time.Time, m *Message) {
 	}
 	switch isPast := m.Sequence > f.next; {
 	case isPast && f.isOld(now, m.Age), !isPast && f.seek != nil:
-		f.seek = nil
+		if f.seek = nil; isPast {
+			f.history = f.history.Add(m.Epoch, m.Sequence-1)
+		}
 		c.moveTo(now, &f.cursor, m.Sequence)
 	case f.seek != nil && m.First == uint64(f.seek.margin): // The response includes records that may be new.
 		f.seek.margin = min(2*(f.seek.margin+elapsed(f.since, now)-m.Age.duration())+time.Millisecond, maxAge.duration()/4)

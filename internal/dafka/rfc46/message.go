@@ -34,6 +34,8 @@ const (
 	GetEnd   Kind = 'Q' // P → all R and C: where does my partition end for you?
 	End      Kind = 'N' // The response to a GetEnd, or to a Fetch from a store's end on.
 	Stores   Kind = 'R' // To all W: the mesh's stores have changed.
+	GetEpoch Kind = 'V' // W → all R: which epoch has this record?
+	EpochOf  Kind = 'Y' // The response to a GetEpoch: a DirectHead whose only tip is that record.
 )
 
 // HasContent reports whether a second frame with a record's content follows.
@@ -77,6 +79,8 @@ var (
 //	GetEnd         subject           producer
 //	End            requester         producer   subject  the Fetch's    First: the end
 //	Stores
+//	GetEpoch       producer          requester  subject  the record
+//	EpochOf        requester         producer   subject  last stored    First
 //
 // The slices of a message that was parsed are parts of its frame.
 type Message struct {
@@ -91,8 +95,10 @@ type Message struct {
 	// extension: eight bytes after the last field, which the C implementation ignores.
 	First  uint64
 	Topics Topics
-	// Age and Detail are extensions too. Age is that of the record at Sequence or, in a Position, before it.
+	// Age, Epoch and Detail are extensions too. Age and Epoch are those of the record at Sequence or, in a Position, before it.
+	// A Fetch with an Epoch asks only for that one's records.
 	Age    Age
+	Epoch  Epoch
 	Detail *Detail
 }
 
@@ -101,11 +107,11 @@ type shape struct{ known, address, subject, sequence, count, first, topics bool 
 
 func (k Kind) shape() shape {
 	switch k {
-	case Record, DirectRecord, Head, Seek:
+	case Record, DirectRecord, Head, Seek, GetEpoch:
 		return shape{known: true, address: true, subject: true, sequence: true}
 	case HeadsEnd:
 		return shape{known: true, address: true, count: true}
-	case DirectHead, Position, End:
+	case DirectHead, Position, End, EpochOf:
 		return shape{known: true, address: true, subject: true, sequence: true, first: true}
 	case Fetch:
 		return shape{known: true, address: true, subject: true, sequence: true, count: true}

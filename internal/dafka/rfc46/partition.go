@@ -53,10 +53,15 @@ type cursor struct {
 	seek    *seek // Not nil while a consumer searches for its start.
 	bounded bool  // The records from end on are not wanted.
 	probing bool  // The last append failed, so one record is fetched at a time.
+
+	wanted EpochID // If not 0, only this epoch's records are fetched.
+	tip    Tip     // The last record with an epoch that a writer has taken.
 }
 
+// newCursor returns a cursor at a partition's first sequence number.
 func newCursor(p Partition) cursor {
-	return cursor{Partition: p, subject: []byte(p.Subject), address: []byte(p.Address)}
+	_, first := p.Origin()
+	return cursor{Partition: p, subject: []byte(p.Subject), address: []byte(p.Address), next: first, end: first}
 }
 
 func (c *cursor) is(subject, address []byte) bool {
@@ -130,7 +135,7 @@ func (f *fetcher) fetchIfMissing(now time.Time, c *cursor) {
 
 // request returns the message that asks for c's next records, and their number.
 func (f *fetcher) request(now time.Time, c *cursor) (m Message, count uint64) {
-	m = Message{Kind: Fetch, Topic: c.address, Address: f.self, Subject: c.subject, Sequence: c.next}
+	m = Message{Kind: Fetch, Topic: c.address, Address: f.self, Subject: c.subject, Sequence: c.next, Epoch: Epoch{ID: c.wanted}}
 	switch count = f.chunk - c.next%f.chunk; {
 	case c.seek != nil:
 		m.Kind, m.Sequence, m.Age = Seek, uint64(c.seek.margin), ageFrom(elapsed(c.seek.since, now)+c.seek.margin)

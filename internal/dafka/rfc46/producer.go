@@ -58,7 +58,9 @@ type ProducerState struct {
 	// Time is when the last record was published, or zero if that is unknown.
 	Time time.Time
 	// Restarts are the starts of the incarnations since record First, including this one.
-	Restarts     []Mark
+	Restarts []Mark
+	// Epochs are those of the records from First-1 on, in order. The last one is that of new records.
+	Epochs       []Epoch
 	Confirmation Confirmation
 	Members      Members
 }
@@ -79,6 +81,7 @@ type Producer struct {
 	unacked    ring
 	acks       []*storeAck
 	restarts   []Mark // The restarts that acknowledgements have not passed yet.
+	epochs     []Epoch
 	members    Members
 	check      confirmation
 	abandoned  error
@@ -116,6 +119,7 @@ func (p *Producer) resume(now time.Time) {
 		p.unacked.push(content)
 	}
 	p.restarts = slices.Clone(p.opts.Resume.Restarts)
+	p.epochs = slices.Clone(p.opts.Resume.Epochs)
 	p.members = p.members.Merge(p.opts.Resume.Members...)
 	if p.opts.MinAcks != NoAcks {
 		p.check = confirmation{Confirmation: p.opts.Resume.Confirmation, checkedAt: now}
@@ -158,7 +162,7 @@ func (p *Producer) full(more int) bool {
 
 func (p *Producer) record(kind Kind, topic []byte, sequence uint64, age Age) Send {
 	return Send{
-		Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: sequence, Age: age},
+		Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: sequence, Age: age, Epoch: p.epochAt(sequence)},
 		Content: p.unacked.at(sequence),
 	}
 }
@@ -178,7 +182,7 @@ func (p *Producer) Handle(now time.Time, m *Message, from string) {
 	case m.Kind == Seek:
 		found := p.timeline.Before(now.Add(-m.Age.duration()))
 		found.Sequence = min(found.Sequence, p.published())
-		p.sends = append(p.sends, position(now, new(cloneSeek(m)), found, ""))
+		p.sends = append(p.sends, position(now, new(cloneSeek(m)), found, p.epochAt(found.Sequence-1), ""))
 	case m.Kind == End && m.Detail != nil:
 		p.noteEnd(m)
 	case m.Kind == Position && m.Detail != nil:
@@ -261,7 +265,17 @@ func (p *Producer) head(kind Kind, topic []byte) Send {
 	if d.Start > 0 {
 		d.ReleasedAge = p.ageOf(d.Start - 1)
 	}
-	return Send{Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: last, Age: p.ageOf(last), Detail: d}}
+	return Send{Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: last, Age: p.ageOf(last), Epoch: p.epochAt(last), Detail: d}}
+}
+
+// epochAt returns the epoch that a sequence number has or will have, or the zero Epoch.
+func (p *Producer) epochAt(sequence uint64) Epoch {
+	for i := len(p.epochs) - 1; i >= 0 && sequence <= MaxSequence; i-- {
+		if p.epochs[i].Base <= sequence {
+			return p.epochs[i]
+		}
+	}
+	return Epoch{}
 }
 
 func (p *Producer) ageOf(sequence uint64) Age { return AgeOf(p.timeline.TimeOf(sequence), p.now) }

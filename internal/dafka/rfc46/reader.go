@@ -29,6 +29,7 @@ type Read struct {
 	First uint64
 	Count int
 
+	wanted    EpochID
 	slot      int
 	requester []byte
 	subject   []byte
@@ -36,9 +37,12 @@ type Read struct {
 }
 
 // Message returns the first frame for one record of the response.
-func (r *Read) Message(sequence uint64, age Age) Message {
-	return Message{Kind: DirectRecord, Topic: r.requester, Address: r.address, Subject: r.subject, Sequence: sequence, Age: age}
+func (r *Read) Message(sequence uint64, age Age, e Epoch) Message {
+	return Message{Kind: DirectRecord, Topic: r.requester, Address: r.address, Subject: r.subject, Sequence: sequence, Age: age, Epoch: e}
 }
+
+// Wants reports whether the requester wants the records of an epoch. If it does not want the first, the driver reports a gap.
+func (r *Read) Wants(e Epoch) bool { return r.wanted == 0 || r.wanted.Is(e.ID) }
 
 // Reader is the half of a store that serves head requests and fetches.
 //
@@ -133,17 +137,40 @@ func (r *Reader) SetUnverified(unverified bool) { r.unverified = unverified }
 // SetMembers sets [Detail.Members] for later messages.
 func (r *Reader) SetMembers(members Members) { r.members = members }
 
-// Lookup is a SEEK. The driver finds the last record that it knows to have arrived before a time.
+// Lookup is a SEEK or a GET-EPOCH, for which the driver must read the log.
 type Lookup struct {
 	Partition
-	Before  time.Time
-	request Message
+	before     time.Time
+	isGetEpoch bool
+	request    Message
+}
+
+// Index finds records in a store.
+type Index interface {
+	// Locate returns the last record that is known to have arrived before a time, or the zero Mark. It reports false
+	// if it cannot look now.
+	Locate(p Partition, before time.Time) (Mark, bool)
+	// EpochAt is [Log.EpochAt].
+	EpochAt(p Partition, sequence uint64) Epoch
+}
+
+// Find returns the end of the records that a lookup asks for, and the epoch of the last one. It reports false if the lookup gets
+// no response.
+func (l *Lookup) Find(in Index) (found Mark, e Epoch, ok bool) {
+	if l.isGetEpoch {
+		e = in.EpochAt(l.Partition, l.request.Sequence)
+		return Mark{Sequence: l.request.Sequence + 1}, e, e.ID != 0
+	}
+	if found, ok = in.Locate(l.Partition, l.before); ok && found.Sequence > 0 {
+		e = in.EpochAt(l.Partition, found.Sequence-1)
+	}
+	return found, e, ok
 }
 
 func (r *Reader) queueLookup(m *Message) {
 	p := Partition{Subject: string(m.Subject), Address: string(m.Topic)}
 	if _, known := r.known[p]; known && len(r.lookups) < r.opts.MaxRequesters {
-		r.lookups = append(r.lookups, Lookup{p, r.now.Add(-m.Age.duration()), cloneSeek(m)})
+		r.lookups = append(r.lookups, Lookup{p, r.now.Add(-m.Age.duration()), m.Kind == GetEpoch, cloneSeek(m)})
 	}
 }
 
@@ -153,9 +180,15 @@ func (r *Reader) TakeLookups() (all []Lookup) {
 	return all
 }
 
-// Found responds to a lookup. found is the zero Mark if there is no such record.
-func (r *Reader) Found(l *Lookup, found Mark) {
-	r.sends = append(r.sends, position(r.now, &l.request, found, r.opts.Store))
+// Found responds to a lookup with the results of [Lookup.Find].
+func (r *Reader) Found(l *Lookup, found Mark, e Epoch) {
+	if !l.isGetEpoch {
+		r.sends = append(r.sends, position(r.now, &l.request, found, e, r.opts.Store))
+	} else if slot, known := r.known[l.Partition]; known && !r.parts[slot].hidden && found.Sequence <= r.parts[slot].End {
+		r.head(l.request.Address, &r.parts[slot], 0)
+		m := &r.sends[len(r.sends)-1]
+		m.Kind, m.Detail.Tips = EpochOf, []Tip{{e, found.Sequence - 1}}
+	}
 }
 
 // Subscribed handles a subscription to prefix on the reader's publisher. Consumers and other stores' writers are
@@ -175,7 +208,7 @@ func (r *Reader) Handle(m *Message) {
 	switch m.Kind {
 	case Fetch:
 		r.fetch(m)
-	case Seek:
+	case Seek, GetEpoch:
 		r.queueLookup(m)
 	case GetEnd:
 		r.sendEnd(Partition{Subject: string(m.Topic), Address: string(m.Address)}, m)
@@ -215,7 +248,9 @@ func (r *Reader) fetch(m *Message) {
 	case h.next(m.Sequence) > m.Sequence:
 		r.head(slices.Clone(m.Address), h, m.Sequence)
 	case m.Count > 0:
-		r.fetches.add(m.Address, number, m.Sequence, m.Sequence+uint64(m.Count))
+		if q := r.fetches.add(m.Address, number, m.Sequence, m.Sequence+uint64(m.Count)); q != nil {
+			q.wanted = m.Epoch.ID
+		}
 	}
 }
 
@@ -262,7 +297,7 @@ func (r *Reader) Next(limit int) (Read, bool) {
 		if h.next(q.next) == q.next && q.next < h.End {
 			return Read{
 				Partition: h.Partition, slot: q.partition, First: q.next, Count: int(min(uint64(limit), q.end-q.next, h.End-q.next)),
-				requester: q.requester, subject: h.subject, address: h.address,
+				wanted: q.wanted, requester: q.requester, subject: h.subject, address: h.address,
 			}, true
 		}
 		r.fetches.drop(q)
@@ -311,6 +346,10 @@ func (r *Reader) Gap(read Read, to uint64) {
 	r.fetches.advance()
 	r.fetches.drop(q)
 	h := r.parts[q.partition]
+	if q.wanted != 0 { // A range is of one branch, so its later records are not wanted either.
+		held, _ := h.Held().around(read.First)
+		to = max(to, min(held.To, q.end))
+	}
 	h.Gaps = h.Gaps.Union(Span(max(read.First, h.Start), min(to, h.End)))
 	r.head(q.requester, &h, read.First)
 }

@@ -247,7 +247,7 @@ func (r readerTest) expectEffects(limit int, want ...string) {
 		}
 		next := read.First
 		for ; next < read.First+uint64(read.Count); next++ {
-			got = append(got, show(&Send{Message: read.Message(next, 0), Content: fmt.Append(nil, next)}))
+			got = append(got, show(&Send{Message: read.Message(next, 0, Epoch{}), Content: fmt.Append(nil, next)}))
 		}
 		r.Served(read, next)
 		got = append(got, showAll(r.Drain())...)

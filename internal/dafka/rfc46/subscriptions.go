@@ -24,7 +24,7 @@ func TopicPrefixes(topic string) [][]byte {
 // WriterPrefixes returns the priority subscriptions of a store's writer, which match responses addressed to it. A C
 // store has only the first. The others let the writer discover other stores and what they hold.
 func WriterPrefixes(self string) [][]byte {
-	return [][]byte{DirectRecord.Prefix(self), DirectHead.Prefix(self), End.Prefix(self), HeadsEnd.Prefix(self), Stores.Prefix(""), StoreHello.Prefix(self)}
+	return [][]byte{DirectRecord.Prefix(self), DirectHead.Prefix(self), End.Prefix(self), EpochOf.Prefix(self), HeadsEnd.Prefix(self), Stores.Prefix(""), StoreHello.Prefix(self)}
 }
 
 // PublishedPrefixes returns the writer's other subscriptions, which match everything that producers publish.
@@ -32,7 +32,7 @@ func PublishedPrefixes() [][]byte { return [][]byte{Record.Prefix(""), Head.Pref
 
 // ReaderPrefixes returns the subscriptions of a store's reader.
 func ReaderPrefixes(self string) [][]byte {
-	return [][]byte{Fetch.Prefix(""), Seek.Prefix(""), GetEnd.Prefix(""), GetHeads.Prefix(""), ConsumerHello.Prefix(self)}
+	return [][]byte{Fetch.Prefix(""), Seek.Prefix(""), GetEnd.Prefix(""), GetEpoch.Prefix(""), GetHeads.Prefix(""), ConsumerHello.Prefix(self)}
 }
 
 // BeaconPrefixes returns a node's subscriptions at its towers.

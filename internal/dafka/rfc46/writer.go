@@ -20,6 +20,8 @@ type WriterOptions struct {
 	Members  Members
 	// AppendsOnly says that the store cannot fill a gap later, so it passes none while another store is down.
 	AppendsOnly bool
+	// Log lets the writer split off branches.
+	Log Log
 	// Retention is the store's retention time, or 0. The writer does not copy partitions that are older.
 	Retention time.Duration
 	// Retry is the initial fetch retry backoff (default 1 s). It doubles up to MaxRetry (default 8 s).
@@ -48,7 +50,8 @@ type Run struct {
 	// FollowsExpired says that retention has deleted all earlier records elsewhere.
 	FollowsExpired bool
 	// Time is when the records arrived in another store, or zero if they come from the producer.
-	Time time.Time
+	Time  time.Time
+	Epoch Epoch
 	// Contents alias the slices passed to Handle.
 	Contents [][]byte
 }
@@ -61,6 +64,7 @@ func (r *Run) End() uint64 { return r.First + uint64(len(r.Contents)) }
 type WriterEffects struct {
 	Sends  []Send
 	Runs   []Run
+	Splits []Split // The driver carries them out before it appends.
 	Skips  []Skip
 	Stalls []Stall
 	// Members are the stores that the writer knows. The driver saves them before it publishes Sends, and passes them to the
@@ -75,6 +79,7 @@ type WriterEffects struct {
 type Work struct {
 	Sends     []Send
 	Runs      []Run
+	Splits    []Split
 	Members   Members
 	Forgotten []Partition
 	contents  [][]byte
@@ -83,7 +88,7 @@ type Work struct {
 // CopyFrom copies the effects.
 func (w *Work) CopyFrom(e WriterEffects) {
 	w.Sends = append(w.Sends[:0], e.Sends...)
-	w.Members, w.Forgotten = e.Members, e.Forgotten
+	w.Splits, w.Members, w.Forgotten = e.Splits, e.Members, e.Forgotten
 	w.Runs, w.contents = w.Runs[:0], w.contents[:0]
 	for _, r := range e.Runs {
 		begin := len(w.contents)
@@ -122,6 +127,7 @@ type Writer struct {
 	pendingAcks   []*writerPartition // Partitions to acknowledge.
 	runs          []Run              // Spare capacity holds memory for reuse.
 	skips         []Skip
+	splits        []Split
 	// The total number and size of the records in runs.
 	records, bytes int
 	overLimit      uint64
@@ -144,6 +150,9 @@ type writerPartition struct {
 	otherStoreEnd uint64
 	// trustsProducer is set if the producer's responses are accepted because no store responded.
 	trustsProducer bool
+	asked          Mark // The last GET-EPOCH.
+	dropped        dropped
+	isSplitting    bool // The outcome of a Split is not known yet, so no record is taken.
 }
 
 // cursorAt returns the cursor that is responsible for a record.
@@ -169,7 +178,7 @@ func NewWriter(now time.Time, o WriterOptions) *Writer {
 
 func (w *Writer) add(p Partition) *writerPartition {
 	it := &writerPartition{cursor: newCursor(p), run: -1, seen: w.rounds}
-	w.known[p] = it
+	it.expired, w.known[p] = it.next, it
 	return it
 }
 
@@ -200,11 +209,11 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 	switch m.Kind {
 	case Record:
 		if p := w.find(m); p != nil {
-			w.record(now, p, m.Sequence, content, 0)
+			w.record(now, p, m, content, 0)
 		}
 	case Head:
 		w.head(now, m)
-	case DirectRecord, DirectHead, End, StoreHello:
+	case DirectRecord, DirectHead, End, EpochOf, StoreHello:
 		if string(m.Topic) != w.opts.Address {
 			return
 		}
@@ -217,20 +226,26 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 			if p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]; p != nil {
 				w.noteEnd(&p.cursor, m)
 			}
+		case EpochOf:
+			if p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]; p != nil {
+				w.compare(now, p, m)
+			}
 		default:
 			w.sendHello(m.Address)
 		}
 	}
 }
 
-func (w *Writer) record(now time.Time, p *writerPartition, sequence uint64, content []byte, age Age) {
+func (w *Writer) record(now time.Time, p *writerPartition, m *Message, content []byte, age Age) {
+	sequence := m.Sequence
 	switch c := p.cursorAt(sequence); {
+	case p.isSplitting, sequence == c.next && m.Epoch.ID != 0 && !w.fits(now, p, c, m.Epoch):
 	case sequence == c.next:
 		var arrived time.Time
 		if age != 0 {
 			arrived = now.Add(-age.duration())
 		}
-		w.addToRun(p, sequence, content, arrived)
+		w.addToRun(p, sequence, content, arrived, m.Epoch)
 		w.advance(now, c)
 	case sequence < p.held.End:
 		w.queueAck(p) // The sender may have missed the ACK.
@@ -241,13 +256,13 @@ func (w *Writer) record(now time.Time, p *writerPartition, sequence uint64, cont
 }
 
 // addToRun appends a record to p's open run, or to a new one if it does not continue that.
-func (w *Writer) addToRun(p *writerPartition, sequence uint64, content []byte, arrived time.Time) {
-	if p.run < 0 || w.runs[p.run].End() != sequence || !w.runs[p.run].Time.Equal(arrived) {
+func (w *Writer) addToRun(p *writerPartition, sequence uint64, content []byte, arrived time.Time, e Epoch) {
+	if p.run < 0 || w.runs[p.run].End() != sequence || !w.runs[p.run].Time.Equal(arrived) || w.runs[p.run].Epoch != e {
 		p.run, p.appending = len(w.runs), true
 		if sequence == p.next {
 			p.skipped = nil
 		}
-		w.open(Run{Partition: p.Partition, First: sequence, FollowsExpired: sequence <= p.expired, Time: arrived})
+		w.open(Run{Partition: p.Partition, First: sequence, FollowsExpired: sequence <= p.expired, Time: arrived, Epoch: e})
 	}
 	r := &w.runs[p.run]
 	r.Contents = append(r.Contents, content)
@@ -279,7 +294,7 @@ func (w *Writer) directRecord(now time.Time, m *Message, content []byte, from st
 	if from == p.Address {
 		age = 0 // Retention counts from the arrival in a store, however long the producer has waited for one.
 	}
-	w.record(now, p, m.Sequence, content, age)
+	w.record(now, p, m, content, age)
 }
 
 func (w *Writer) head(now time.Time, m *Message) {
@@ -294,6 +309,7 @@ func (w *Writer) head(now time.Time, m *Message) {
 	w.fetchIfMissing(now, &p.cursor)
 	if m.Detail != nil {
 		w.noteOffer(now, p, new(m.Holding()))
+		w.compare(now, p, m)
 	}
 }
 
@@ -323,6 +339,7 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 		w.noteHolding(now, p.repair, m, p.expired)
 	}
 	w.noteOffer(now, p, &h)
+	w.compare(now, p, m)
 }
 
 func (w *Writer) hasExpired(age Age) bool {
@@ -375,7 +392,8 @@ func (w *Writer) AppendFailed(now time.Time, of Partition) {
 		return
 	}
 	w.abandon(p)
-	if p.next, p.probing = p.held.End, true; p.next < p.end {
+	_, first := of.Origin()
+	if p.next, p.probing, p.isSplitting = max(first, p.held.End), true, false; p.next < p.end {
 		w.scheduleFetch(now, &p.cursor) // An immediate refetch would spin on a failed disk.
 	}
 }
@@ -409,7 +427,7 @@ func (w *Writer) abandon(p *writerPartition) {
 	if w.stopFetch(&p.cursor); p.repair != nil {
 		w.stopFetch(p.repair)
 	}
-	p.run, p.repair, p.offered, p.skipped, p.appending = -1, nil, nil, nil, false
+	p.run, p.repair, p.offered, p.skipped, p.appending, p.tip = -1, nil, nil, nil, false, Tip{}
 }
 
 // Forget drops all that the writer knows of a partition.
@@ -491,9 +509,9 @@ func (w *Writer) Drain() WriterEffects {
 			p.run = -1
 		}
 	}
-	out := WriterEffects{Sends: w.sends, Runs: w.nonEmptyRuns(), Skips: w.skips, Stalls: w.stalls, Members: w.members, Forgotten: w.forgotten}
+	out := WriterEffects{Sends: w.sends, Runs: w.nonEmptyRuns(), Splits: w.splits, Skips: w.skips, Stalls: w.stalls, Members: w.members, Forgotten: w.forgotten}
 	w.pendingAcks, w.sends, w.runs, w.skips = w.pendingAcks[:0], w.sends[:0], w.runs[:0], w.skips[:0]
-	w.records, w.bytes, w.stalls, w.forgotten = 0, 0, nil, nil
+	w.records, w.bytes, w.splits, w.stalls, w.forgotten = 0, 0, nil, nil, nil
 	return out
 }
 

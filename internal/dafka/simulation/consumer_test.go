@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
@@ -19,13 +20,16 @@ type consumer struct {
 	subscribedAt time.Time // By the simulation's clock.
 	since        map[string]time.Time
 	next         map[rfc46.Partition]uint64
+	histories    map[rfc46.Partition]rfc46.History
 	got          map[record]bool
+	delivered    map[string]bool // After a rollback, a record may also come with another epoch, or in a branch.
 	// destroyed are the records that it skipped while no store had a copy. A backup may bring them back too late.
 	destroyed map[record]bool
 }
 
 func (w *simulation) addConsumer(reset rfc46.Reset, topic string) *consumer {
 	c := &consumer{w: w, clock: w.newClock(), reset: reset, topic: topic, subscribedAt: w.now, next: map[rfc46.Partition]uint64{}, got: map[record]bool{}}
+	c.histories, c.delivered = map[rfc46.Partition]rfc46.History{}, map[string]bool{}
 	c.since, c.destroyed = map[string]time.Time{topic: c.clock()}, map[record]bool{}
 	w.consumers = append(w.consumers, c)
 	c.start()
@@ -33,9 +37,12 @@ func (w *simulation) addConsumer(reset rfc46.Reset, topic string) *consumer {
 }
 
 func (c *consumer) start() {
-	address := c.w.newID("C")
+	address, histories := c.w.newID("C"), map[rfc46.Partition]rfc46.History{}
+	for p, h := range c.histories {
+		histories[p] = slices.Clone(h)
+	}
 	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{
-		Address: address, Reset: c.reset, Positions: c.next, Since: c.since, GapTimeout: gapTimeout, Chunk: 7, HeadRequestInterval: headInterval,
+		Address: address, Reset: c.reset, Positions: c.next, Histories: histories, Since: c.since, GapTimeout: gapTimeout, Chunk: 7, HeadRequestInterval: headInterval,
 	})
 	c.node = c.w.newNode("c", address, append(rfc46.ConsumerPrefixes(address), rfc46.TopicPrefixes(c.topic)...))
 	c.node.subscribed = func(prefix []byte) { c.machine.Subscribed(prefix); c.drain() }
@@ -65,34 +72,48 @@ func (c *consumer) stopOrStart() {
 func (c *consumer) drain() {
 	out := c.machine.Drain()
 	c.node.publish(out.Sends)
+	if *trace && len(out.Skips)+len(out.Deliveries) > 0 {
+		c.w.t.Logf("%s skips %v and delivers %v", c.node.address, out.Skips, out.Deliveries)
+	}
 	c.w.events["stall"] += len(out.Stalls)
 	for _, s := range out.Skips {
 		c.w.events["skip"]++
 		for r := range c.w.storedBy {
-			if r.Partition == s.Partition && s.From <= r.sequence && r.sequence < s.To && !c.w.hasIntactCopy(r) {
+			if origin, _ := s.Origin(); r.Partition == origin && s.From <= r.sequence && r.sequence < s.To && !c.w.hasIntactCopy(r) {
 				c.destroyed[r] = true
 			}
 		}
-		if _, hasBegun := c.next[s.Partition]; hasBegun || c.reset == rfc46.Earliest {
+		if _, hasBegun := c.next[s.Partition]; (hasBegun || c.reset == rfc46.Earliest) && !c.w.rolledBack[s.Address] {
 			c.advance(s.Partition, s.From, s.To)
 		}
 	}
 	for _, d := range out.Deliveries {
-		r := record{d.Partition, d.Sequence, string(d.Content)}
+		r := newRecord(d.Partition, d.Sequence, d.Content)
 		if !c.wants(r) || !c.w.published[r] {
 			c.w.fatalf("a consumer of %q gets %v", c.topic, r)
 		}
-		c.got[r] = true
+		key, hasForgotten := fmt.Sprint(d.Partition, d.Sequence, d.Epoch), len(c.histories[d.Partition]) == 16 && c.w.rolledBack[d.Address]
+		if c.delivered[key] && !hasForgotten {
+			c.w.fatalf("%s gets %v twice", c.node.address, r)
+		}
+		if d.Sequence < c.next[d.Partition] {
+			c.w.events["missed"]++
+		}
+		c.got[r], c.delivered[key] = true, true
+		c.histories[d.Partition] = c.histories[d.Partition].Add(d.Epoch, d.Sequence)
 		c.advance(d.Partition, d.Sequence, d.Sequence+1)
 	}
 }
 
 func (c *consumer) wants(r record) bool { return c.topic == "" || c.topic == r.Subject }
 
-// advance verifies that the consumer passes records only with a report, and repeats none.
+// advance verifies that the consumer passes records only with a report, and keeps their order, unless the partition has branches.
 func (c *consumer) advance(p rfc46.Partition, from, to uint64) {
 	next, known := c.next[p]
-	if to <= from || from != next && (known || c.reset == rfc46.Earliest) {
+	if !known {
+		_, next = p.Origin()
+	}
+	if to <= from || from != next && (known || c.reset == rfc46.Earliest) && !c.w.rolledBack[p.Address] {
 		c.w.fatalf("%v: %s goes from %d to %d after %d", p, c.node.address, from, to, next)
 	}
 	c.next[p] = to

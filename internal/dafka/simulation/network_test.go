@@ -34,6 +34,7 @@ type simulation struct {
 	stores      []*store
 	producers   []*producer
 	consumers   []*consumer
+	publisher   *publisher
 	published   map[record]bool
 	publishedAt map[string]time.Time // By content.
 	storedBy    map[record]map[string]bool
@@ -43,6 +44,9 @@ type simulation struct {
 	minAcks     int
 	retention   time.Duration
 	destroys    bool // Stores lose records.
+	rollsBack   bool // Producers' volumes return to snapshots.
+	// confirmsNothing makes producers miss every rollback, as they do if their stores have never met.
+	confirmsNothing bool
 	// loss is the probability that a message is lost, in thousandths.
 	loss int
 }
@@ -184,8 +188,8 @@ func (w *simulation) deliver(l *connection) {
 		w.events["fetches"]++
 	}
 	if *trace {
-		w.t.Logf("%s %s <- %s: %c %s %s %d +%d first %d age %d %+v %s",
-			w.now.Format("04:05.000"), l.to.address, l.peer, m.Kind, m.Topic, m.Address, m.Sequence, m.Count, m.First, m.Age, m.Detail, content)
+		w.t.Logf("%s %s <- %s: %c %s %s %d +%d first %d age %d %+v %+v %s",
+			w.now.Format("04:05.000"), l.to.address, l.peer, m.Kind, m.Topic, m.Address, m.Sequence, m.Count, m.First, m.Age, m.Epoch, m.Detail, content)
 	}
 	l.to.handle(&m, content, l.peer)
 }

@@ -18,6 +18,12 @@ type record struct {
 	content  string
 }
 
+// newRecord takes a record in a branch for the one in its origin.
+func newRecord(p rfc46.Partition, sequence uint64, content []byte) record {
+	origin, _ := p.Origin()
+	return record{origin, sequence, string(content)}
+}
+
 // producer is a simulated producer, which is restarted after a crash.
 type producer struct {
 	rfc46.Partition
@@ -31,8 +37,8 @@ type producer struct {
 	disk, backup  *vfs.Mem // Nil unless it is durable.
 	syncs         bool
 	backupAddress string
-	backupExcuses bool
-	backupEnd     uint64
+	snapshots     []*vfs.Mem
+	isRolledBack  bool // The next start is the first on a snapshot.
 	outbox        *outbox.Outbox
 }
 
@@ -74,7 +80,12 @@ func (p *producer) join(state *rfc46.ProducerState, err error) {
 }
 
 func (p *producer) resume(state *rfc46.ProducerState) {
-	p.Address = p.outbox.Address()
+	if p.Address = p.outbox.Address(); p.w.confirmsNothing {
+		state.Confirmation = rfc46.Confirmation{}
+	}
+	if p.isRolledBack {
+		p.isRolledBack, p.w.rolledBack[p.Address] = false, true
+	}
 	for i, content := range state.Contents {
 		p.w.events["resume"]++
 		p.buffer(record{p.Partition, state.First + uint64(i), string(content)})
@@ -144,10 +155,7 @@ func (p *producer) backUpOrRestore() {
 	switch w := p.w; {
 	case p.disk == nil:
 	case p.backup == nil:
-		p.backup, p.backupAddress, p.backupEnd = p.disk.KillClone(), p.Address, p.machine.Next()
-		p.backupExcuses = len(p.machine.Confirmation().Excused) > 0
-	case !w.destroys && w.retention == 0 && p.Address == p.backupAddress:
-		p.rollBackVolume()
+		p.backup, p.backupAddress = p.disk.KillClone(), p.Address
 	default:
 		p.crash()
 		p.disk, p.backup = p.backup, nil
@@ -156,15 +164,32 @@ func (p *producer) backUpOrRestore() {
 	}
 }
 
-// rollBackVolume returns to the snapshot once a later record has been acknowledged, whichever stores are down. It leaves
-// out the rollbacks that the producer can miss, which docs/dafka.md lists.
-func (p *producer) rollBackVolume() {
-	if p.machine.First() > p.backupEnd && !p.backupExcuses {
-		p.crash()
-		p.disk, p.backup, p.w.rolledBack[p.Address] = p.backup, nil, true
-		p.disk.Remount()
-		p.w.events["volume rollback"]++
+// rebootOrRollBack takes a snapshot of a durable producer's volume, or reboots its machine with that volume or with any snapshot.
+func (p *producer) rebootOrRollBack() {
+	if p.disk == nil {
+		return
 	}
+	w, n := p.w, p.w.rng.IntN(4)
+	if n == 0 || len(p.snapshots) == 0 {
+		p.snapshots = append(p.snapshots[max(0, len(p.snapshots)-2):], p.disk.KillClone())
+		return
+	}
+	if p.crash(); n > 1 && w.rollsBack {
+		p.disk, p.isRolledBack = pick(w, p.snapshots).KillClone(), true
+		w.events["volume rollback"]++
+	}
+	p.reboot()
+}
+
+func (p *producer) reboot() {
+	p.crash()
+	if w := p.w; w.confirmsNothing && (w.destroys || w.retention > 0) {
+		w.advance(time.Second) // Only the clock tells a branch from records that no store has any more.
+	} else if was := p.clock; p.isRolledBack && w.shouldFail(2) {
+		p.clock = func() time.Time { return was().Add(-time.Hour) }
+	}
+	p.disk.Remount()
+	p.start()
 }
 
 // terminate shuts the producer down, after which a new one starts.

@@ -23,13 +23,16 @@ const (
 )
 
 // Nodes with different clocks come and go, stall and lose messages. Their disks lose power, fill up, are damaged and are
-// restored from backups. An acknowledged record must have been stored itself. Once the faults stop, each record with an
+// restored from backups and snapshots. A published topic loses records. An acknowledged record must have been stored itself. Once the faults stop, each record with an
 // intact copy reaches every store and every consumer that had subscribed, once and in order.
 func TestMeshLosesNoRecord(t *testing.T) {
 	const full = 340
 	events := map[string]int{}
 	for seed := range seeds.Each(t, full) {
 		w := newSimulation(t, seed, events)
+		if *trace {
+			t.Logf("min_acks %d, retention %v, destroys %t, confirms nothing %t", w.minAcks, w.retention, w.destroys, w.confirmsNothing)
+		}
 		for range 2000 {
 			w.step()
 		}
@@ -43,6 +46,7 @@ func TestMeshLosesNoRecord(t *testing.T) {
 	for _, event := range []string{
 		"release", "resume", "exit", "full buffer", "producer backup", "volume rollback", "repair", "failed write", "damage", "power cut", "replacement",
 		"store backup", "forget", "skip", "lost", "dropped", "doubled", "broken", "disconnects", "reused", "stall",
+		"lost at source", "missed", "split, lost at source: true", "split, lost at source: false",
 		rfc46.ErrRolledBack.Error(), rfc46.ErrUnconfirmed.Error(),
 	} {
 		if events[event] == 0 && !seeds.Single() {
@@ -53,7 +57,7 @@ func TestMeshLosesNoRecord(t *testing.T) {
 
 func newSimulation(t testing.TB, seed uint64, events map[string]int) *simulation {
 	w := &simulation{
-		t: t, seed: seed, events: events, rng: rand.New(rand.NewPCG(seed, 6)), now: time.UnixMilli(1_700_000_000_000), tower: true,
+		t: t, seed: seed, events: events, rng: rand.New(rand.NewPCG(seed, 6)), now: time.UnixMilli(1_800_000_000_000), tower: true,
 		published: map[record]bool{}, publishedAt: map[string]time.Time{}, storedBy: map[record]map[string]bool{},
 		expired: map[rfc46.Partition]uint64{}, rolledBack: map[string]bool{},
 	}
@@ -62,6 +66,11 @@ func newSimulation(t testing.TB, seed uint64, events map[string]int) *simulation
 	w.loss = []int{0, 10, 100, 300}[w.rng.IntN(4)]
 	w.retention = []time.Duration{0, 0, 0, 20 * time.Second}[w.rng.IntN(4)]
 	w.destroys = w.rng.IntN(3) > 0
+	w.rollsBack, w.confirmsNothing = w.rng.IntN(3) > 0, w.rng.IntN(2) == 0
+	w.publisher = &publisher{w: w, Partition: rfc46.Partition{Subject: pick(w, w.topics[1:]), Address: "published"}}
+	if w.retention == 0 && w.rng.IntN(3) == 0 {
+		w.publisher.start()
+	}
 	stores := 1 + w.rng.IntN(3)
 	w.minAcks = 1 + w.rng.IntN(stores)
 	for range stores {
@@ -114,6 +123,7 @@ func (w *simulation) stepProducer() {
 	for range w.rng.IntN(5) {
 		p.publish()
 	}
+	w.publisher.publish()
 }
 
 func (w *simulation) injectFault() {
@@ -147,7 +157,13 @@ func (w *simulation) injectFault() {
 		w.runQuietly(time.Second)
 	case n < 56:
 		w.alternateStores(s, p)
-	case n < 70:
+	case n < 62:
+		p.rebootOrRollBack()
+	case n < 65 && w.publisher.epoch > 0:
+		w.publisher.failOver()
+	case n < 66 && p.disk != nil && w.rollsBack:
+		w.growBranches(p)
+	case n < 75:
 		w.breakConnection()
 	case len(w.nodes) > 0:
 		pick(w, w.nodes).stalled = w.rng.IntN(4) == 0
@@ -163,12 +179,36 @@ func (w *simulation) alternateStores(first *store, p *producer) {
 			}
 		}
 		pick(w, w.consumers).stopOrStart()
-		if pick(w, []func(){p.backUpOrRestore, p.backUpOrRestore, p.crash})(); p.node == nil {
+		if pick(w, []func(){p.backUpOrRestore, p.rebootOrRollBack, p.rebootOrRollBack, p.crash})(); p.node == nil {
 			p.start()
 		}
 		p.publish()
 		w.runQuietly(4 * gapTimeout)
 		p.restartIfDone()
+	}
+}
+
+// growBranches gives each store a branch of its own, from a snapshot of the producer's volume or of the previous branch.
+func (w *simulation) growBranches(p *producer) {
+	snapshot := p.disk.KillClone()
+	for _, alone := range w.stores {
+		for _, s := range w.stores {
+			if s.stop(); s == alone {
+				s.start()
+			}
+		}
+		pick(w, w.consumers).stopOrStart()
+		p.crash()
+		p.disk, p.isRolledBack = snapshot.KillClone(), true
+		for range 1 + w.rng.IntN(3) {
+			p.reboot()
+			for range 1 + w.rng.IntN(4) {
+				if p.publish(); w.shouldFail(8) {
+					snapshot = p.disk.KillClone()
+				}
+			}
+			w.runQuietly(3 * time.Second)
+		}
 	}
 }
 
@@ -187,6 +227,9 @@ func (w *simulation) stopFaults() {
 		if p.node == nil {
 			p.start()
 		}
+	}
+	if w.publisher.node == nil && w.publisher.epoch > 0 {
+		w.publisher.start()
 	}
 	for _, c := range w.consumers {
 		if c.node == nil {
@@ -239,7 +282,12 @@ func (w *simulation) intactRecords() (all []record) {
 			all = append(all, r)
 		}
 	}
-	slices.SortFunc(all, func(a, b record) int { return cmp.Or(a.Compare(b.Partition), cmp.Compare(a.sequence, b.sequence)) })
+	for _, r := range w.publisher.log {
+		all = append(all, r.record)
+	}
+	slices.SortFunc(all, func(a, b record) int {
+		return cmp.Or(a.Compare(b.Partition), cmp.Compare(a.sequence, b.sequence), cmp.Compare(a.content, b.content))
+	})
 	return all
 }
 
@@ -296,10 +344,13 @@ func (w *simulation) checkNewConsumer() {
 
 // noteExpired verifies that a store takes only old records for deleted by retention.
 func (w *simulation) noteExpired(p rfc46.Partition, start uint64) {
-	if start <= w.expired[p] {
+	p, first := p.Origin()
+	if start <= max(first, w.expired[p]) {
 		return
 	}
-	w.expired[p] = start
+	if w.expired[p] = start; w.rolledBack[p.Address] && w.retention > 0 {
+		return // Another branch may have younger records with these sequence numbers.
+	}
 	for r := range w.published {
 		if r.Partition == p && r.sequence < start && (w.retention == 0 || w.now.Sub(w.publishedAt[r.content]) < w.retention-time.Millisecond) {
 			w.fatalf("%v has expired too early", r)

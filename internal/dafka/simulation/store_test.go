@@ -72,7 +72,7 @@ func (s *store) start() {
 	s.logs, s.records = logs, logs.NewReader()
 	s.members = &mesh.MembersFile{FS: s.disk.Mem, Dir: "/s", Log: s.log()}
 	s.writer = rfc46.NewWriter(s.clock(), rfc46.WriterOptions{
-		Address: s.id, Reader: reader, Retention: w.retention, Chunk: 7, HeadRequestInterval: headInterval, Location: s.location, Members: s.members.Load(),
+		Address: s.id, Reader: reader, Retention: w.retention, Chunk: 7, HeadRequestInterval: headInterval, Location: s.location, Members: s.members.Load(), Log: logs,
 	})
 	s.reader = rfc46.NewReader(rfc46.ReaderOptions{Address: reader, Writer: s.id})
 	logs.Report(s.clock(), s.writer)
@@ -133,10 +133,20 @@ func (s *store) turn() bool {
 	s.wNode.publish(out.Sends)
 	s.logs.Forget(out.Forgotten)
 	s.w.events["forget"] += len(out.Forgotten)
+	s.split(out.Splits)
 	if len(out.Runs) > 0 {
 		s.append(out.Runs)
 	}
 	return len(out.Runs)+len(out.Sends) > 0
+}
+
+func (s *store) split(splits []rfc46.Split) {
+	for _, split := range splits {
+		if s.w.events[fmt.Sprint("split, lost at source: ", split.IsLostAtSource())]++; !s.w.rolledBack[split.Address] {
+			s.w.fatalf("%s splits %+v, which has one branch", s.id, split)
+		}
+	}
+	s.logs.Split(splits)
 }
 
 func (s *store) append(runs []rfc46.Run) {
@@ -150,7 +160,7 @@ func (s *store) append(runs []rfc46.Run) {
 	for _, run := range runs {
 		h := s.logs.Holding(run.Partition)
 		for i, content := range run.Contents {
-			r := record{run.Partition, run.First + uint64(i), string(content)}
+			r := newRecord(run.Partition, run.First+uint64(i), content)
 			if !w.published[r] {
 				w.fatalf("%s stores %v, which was not published", s.id, r)
 			}
@@ -164,6 +174,9 @@ func (s *store) append(runs []rfc46.Run) {
 }
 
 func (s *store) noteStored(r record) {
+	if r.Partition == s.w.publisher.Partition {
+		return // Its leader decides which records count.
+	}
 	if s.w.storedBy[r] == nil {
 		s.w.storedBy[r] = map[string]bool{}
 	}
@@ -172,31 +185,57 @@ func (s *store) noteStored(r record) {
 	}
 }
 
+// Locate implements [rfc46.Index].
+func (s *store) Locate(p rfc46.Partition, before time.Time) (rfc46.Mark, bool) {
+	return s.records.Locate(p, before), true
+}
+
+// EpochAt implements [rfc46.Index].
+func (s *store) EpochAt(p rfc46.Partition, sequence uint64) rfc46.Epoch {
+	return s.logs.EpochAt(p, sequence)
+}
+
 // serve serves the reader's pending requests.
 func (s *store) serve() {
 	if s.afterPowerCut != nil {
 		return
 	}
-	for _, l := range s.reader.TakeLookups() {
-		s.reader.Found(&l, s.records.Locate(l.Partition, l.Before))
+	s.w.serve(s.rNode, s.reader, s, func(read *rfc46.Read, each func([]byte, rfc46.Age, rfc46.Epoch) bool) uint64 {
+		gapEnd, _ := s.records.Read(read.Partition, read.First, read.First+uint64(read.Count), func(content []byte, timestamp int64, e rfc46.Epoch) bool {
+			return each(bytes.Clone(content), rfc46.AgeOf(rfc46.Timestamp(timestamp), s.clock()), e)
+		})
+		return gapEnd
+	})
+}
+
+// serve does what a [mesh.FetchServer] does. records returns the end of the gap, if there is one.
+func (w *simulation) serve(n *node, reader *rfc46.Reader, index rfc46.Index, records func(*rfc46.Read, func([]byte, rfc46.Age, rfc46.Epoch) bool) uint64) {
+	for _, l := range reader.TakeLookups() {
+		if found, e, ok := l.Find(index); ok {
+			reader.Found(&l, found, e)
+		}
 	}
-	for s.reader.ServeHeads(1 + s.w.rng.IntN(3)) {
+	for reader.ServeHeads(1 + w.rng.IntN(3)) {
 	}
 	for {
-		read, ok := s.reader.Next(1 + s.w.rng.IntN(9))
-		if s.rNode.publish(s.reader.Drain()); !ok {
+		read, ok := reader.Next(1 + w.rng.IntN(9))
+		if n.publish(reader.Drain()); !ok {
 			return
 		}
-		next := read.First
-		gapEnd, _ := s.records.Read(read.Partition, next, next+uint64(read.Count), func(content []byte, timestamp int64) bool {
-			s.rNode.publish([]rfc46.Send{{Message: read.Message(next, rfc46.AgeOf(rfc46.Timestamp(timestamp), s.clock())), Content: bytes.Clone(content)}})
+		next, isUnwanted := read.First, false
+		gapEnd := records(&read, func(content []byte, age rfc46.Age, e rfc46.Epoch) bool {
+			if !read.Wants(e) {
+				isUnwanted = next == read.First
+				return false
+			}
+			n.publish([]rfc46.Send{{Message: read.Message(next, age, e), Content: content}})
 			next++
 			return true
 		})
-		if gapEnd > 0 {
-			s.reader.Gap(read, gapEnd)
+		if gapEnd > 0 || isUnwanted {
+			reader.Gap(read, gapEnd)
 		} else {
-			s.reader.Served(read, next)
+			reader.Served(read, next)
 		}
 	}
 }
@@ -248,7 +287,9 @@ func (s *store) damage() {
 		return
 	}
 	if strings.HasSuffix(name, ".log") {
-		maps.DeleteFunc(s.disk.intact, func(r record, _ bool) bool { return bytes.Contains(data, []byte(r.content+"\x00")) })
+		maps.DeleteFunc(s.disk.intact, func(r record, _ bool) bool { // The number of headers follows the content.
+			return bytes.Contains(data, []byte(r.content+"\x00")) || bytes.Contains(data, []byte(r.content+"\x02"))
+		})
 	}
 	s.log().Info("damaging", "file", name)
 	f, err := s.disk.OpenWrite(name)
@@ -280,12 +321,16 @@ func (s *store) logFiles() (names []string) {
 	return names
 }
 
-// check returns an error unless the store claims a record and serves it.
-func (s *store) check(r record) error {
-	got := ""
-	_, err := s.records.Read(r.Partition, r.sequence, r.sequence+1, func(content []byte, _ int64) bool { got = string(content); return true })
-	if got != r.content {
-		return fmt.Errorf("%s has %q for %v, holds %+v: %v", s.id, got, r, s.logs.Holding(r.Partition), err)
+// check returns an error unless the store claims a record and serves it, in its partition or in a branch of that.
+func (s *store) check(r record) (err error) {
+	for _, p := range s.logs.Partitions() {
+		if origin, _ := p.Origin(); origin == r.Partition {
+			found := false
+			_, err = s.records.Read(p.Partition, r.sequence, r.sequence+1, func(content []byte, _ int64, _ rfc46.Epoch) bool { found = string(content) == r.content; return true })
+			if found {
+				return nil
+			}
+		}
 	}
-	return nil
+	return fmt.Errorf("%s lacks %v, holds %+v: %v", s.id, r, s.logs.Holding(r.Partition), err)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/runbatch"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -18,24 +19,22 @@ import (
 )
 
 const (
-	// batchBytes and batchRecords limit the size of a batch, because fetching one record reads its whole batch. A single
-	// record larger than batchBytes gets a batch of its own.
-	batchBytes   = 128 << 10
-	batchRecords = 1 << 14
 	// writeBytes is the target size of one write, capped by the segment size.
 	writeBytes = 2 << 20
 	// maxRetainedBuffer is the largest buffer retained between writes.
-	maxRetainedBuffer = 2*writeBytes + batchBytes
+	maxRetainedBuffer = 2*writeBytes + runbatch.MaxBytes
 )
 
 // appender is the state that Append keeps between calls.
 type appender struct {
-	builder    *record.Builder
-	buf        []byte
-	targets    []*piece                  // The log that each run went to, or nil.
-	failed     map[rfc46.Partition]error // Partitions that failed in the last call.
-	createdDir bool                      // A log's directory is not durable yet.
-	failure    failureState
+	builder       *record.Builder
+	buf           []byte
+	targets       []*piece                  // The log that each run went to, or nil.
+	failed        map[rfc46.Partition]error // Partitions that failed in the last call.
+	split         []rfc46.Partition         // Partitions that were to be split since the last Report.
+	createdDir    bool                      // A log's directory is not durable yet.
+	failure       failureState
+	splitLoggedAt time.Time
 }
 
 func (a *appender) init() {
@@ -85,7 +84,11 @@ func (l *Logs) Report(now time.Time, w *rfc46.Writer) {
 	for _, of := range slices.SortedFunc(maps.Keys(l.appender.failed), rfc46.Partition.Compare) {
 		w.AppendFailed(now, of)
 	}
+	for _, of := range l.appender.split {
+		w.AppendFailed(now, of)
+	}
 	clear(l.appender.failed)
+	l.appender.split = nil
 }
 
 // planLogs rejects the runs that cannot be stored. It lists a new log for each other run that continues none, and returns
@@ -192,8 +195,8 @@ func (l *Logs) write(x *piece, r *rfc46.Run) (err error) {
 	x.newest.Store(max(x.newest.Load(), now))
 	buf, next := l.appender.buf[:0], model.Offset(r.First)
 	for rest := r.Contents; len(rest) > 0; {
-		n, whole := batchLength(rest), len(buf)
-		if buf, err = l.encode(buf, next, now, rest[:n]); err != nil {
+		n, whole := runbatch.Length(rest), len(buf)
+		if buf, err = l.encode(buf, next, now, r.Epoch, rest[:n]); err != nil {
 			return err
 		}
 		next, rest = next+model.Offset(n), rest[n:]
@@ -208,39 +211,17 @@ func (l *Logs) write(x *piece, r *rfc46.Run) (err error) {
 		return err
 	}
 	l.appender.buf = buf
+	x.tip.Store(&rfc46.Tip{Epoch: r.Epoch, Last: r.End() - 1})
 	return nil
 }
 
-// batchLength returns how many of contents go into the next batch.
-func batchLength(contents [][]byte) int {
-	size := 0
-	for i, c := range contents {
-		if size += len(c); i > 0 && (size > batchBytes || i == batchRecords) {
-			return i
-		}
-	}
-	return len(contents)
-}
-
-func (l *Logs) encode(buf []byte, base model.Offset, now int64, contents [][]byte) ([]byte, error) {
+func (l *Logs) encode(buf []byte, base model.Offset, now int64, e rfc46.Epoch, contents [][]byte) ([]byte, error) {
 	b := l.appender.builder
-	b.Reset(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
-	for _, c := range contents {
-		if c == nil {
-			c = []byte{} // A null value would be a tombstone.
-		}
-		if err := b.Add(record.Record{Timestamp: now, Value: c}); err != nil {
-			return buf, err
-		}
-	}
-	out, _, err := b.Build(buf)
+	out, _, err := runbatch.Append(buf, b, base, now, e, contents)
 	if b.Size() > maxRetainedBuffer {
 		l.appender.builder = record.NewBuilder(record.BuilderOptions{})
 	}
-	if err != nil {
-		return buf, err
-	}
-	return out, nil
+	return out, err
 }
 
 // appendBatches appends batches. A record larger than a segment gets a segment of its own.

@@ -24,6 +24,11 @@
 // both passes records that it has missed and fills them in later, and how it replaces damaged ones. No intact record is
 // ever rewritten. The partition's holding is the union of its logs.
 //
+// # Branches
+//
+// A store that gives up a branch copies its records to the branch's own partition, syncs them, and then truncates its logs. After
+// a crash in between, it has the records twice, and gives up the branch again.
+//
 // # Concurrency
 //
 // One goroutine appends and one does maintenance (recovery points, retention, idle files). Any number may read. The

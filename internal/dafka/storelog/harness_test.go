@@ -96,7 +96,7 @@ func (h *harness) contents(p *Partition) (sequences []uint64) {
 	holding, r := p.Holding(), h.logs.NewReader()
 	for _, held := range holding.Held() {
 		for next := held.From; next < held.To; {
-			gapEnd, err := r.Read(p.Partition, next, held.To, func(value []byte, _ int64) bool {
+			gapEnd, err := r.Read(p.Partition, next, held.To, func(value []byte, _ int64, _ rfc46.Epoch) bool {
 				if string(value) != content(p.Partition, next) {
 					h.Errorf("%v has %q at %d", p.Partition, value, next)
 				}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/runbatch"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -182,6 +183,7 @@ func (l *Logs) reopen(e *entry, r *datadir.Recovery) error {
 	if end := log.End(); end > log.Start() {
 		if batches, _ := l.NewReader().read(p, x, uint64(end-1), uint64(end)); len(batches) > 0 {
 			x.newest.Store(batches[0].MaxTimestamp())
+			x.tip.Store(&rfc46.Tip{Epoch: runbatch.EpochOf(batches[0]), Last: uint64(end - 1)})
 		}
 	}
 	l.changed(p)
@@ -308,7 +310,15 @@ func (l *Logs) Watch(f func(rfc46.Partition)) {
 }
 
 func (l *Logs) changed(p *Partition) {
-	p.updateHolding()
+	var read map[uint64]rfc46.Epoch
+	for unread := p.updateHolding(nil); len(unread) > 0; unread = p.updateHolding(read) {
+		if read == nil {
+			read = map[uint64]rfc46.Epoch{}
+		}
+		for _, sequence := range unread { // No lock may be held during a read.
+			read[sequence] = l.epochAt(p, sequence)
+		}
+	}
 	l.mu.Lock()
 	l.mu.unreported[p.Partition] = true
 	watchers := l.mu.watchers

@@ -38,6 +38,7 @@ type piece struct {
 	newest    atomic.Int64                 // The greatest timestamp, or not positive if that is unknown.
 	abandoned bool                         // It is damaged, or its active segment was replaced. Only Append uses this.
 	holes     atomic.Pointer[rfc46.Ranges] // The offsets at which reads have found no intact record.
+	tip       atomic.Pointer[rfc46.Tip]    // A record whose epoch needs no read, usually the last one.
 }
 
 func newPiece(log *commitlog.Log, name model.Partition, first model.Offset) *piece {
@@ -119,8 +120,17 @@ func (p *Partition) addHoles(x *piece, holes rfc46.Ranges) uint64 {
 	return holes.Count()
 }
 
-// updateHolding derives the holding from the pieces.
-func (p *Partition) updateHolding() {
+// forgetFrom drops what is known of a piece's records from its new end on.
+func (p *Partition) forgetFrom(x *piece, end model.Offset) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	x.stored.Store(int64(end))
+	x.holes.Store(new(x.holes.Load().Within(offsets(0, end))))
+	x.tip.Store(nil)
+}
+
+// updateHolding derives the holding from the pieces. It returns the records whose epochs it needs for the tips, if read lacks any.
+func (p *Partition) updateHolding(read map[uint64]rfc46.Epoch) (unread []uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var h rfc46.Holding
@@ -137,5 +147,32 @@ func (p *Partition) updateHolding() {
 		}
 	}
 	h.Gaps = rfc46.Span(h.Start, h.End).Without(held)
-	p.holding.Store(&h)
+	for _, r := range h.Held() {
+		if e, ok := p.knownEpochLocked(r.To-1, read); !ok {
+			unread = append(unread, r.To-1)
+		} else if e.ID != 0 {
+			h.Tips = append(h.Tips, rfc46.Tip{Epoch: e, Last: r.To - 1})
+		}
+	}
+	if len(unread) == 0 {
+		p.holding.Store(&h)
+	}
+	return unread
+}
+
+func (p *Partition) knownEpochLocked(sequence uint64, read map[uint64]rfc46.Epoch) (rfc46.Epoch, bool) {
+	for _, x := range p.mu.pieces {
+		if t := x.tip.Load(); t != nil && t.Last == sequence && x.storedEnd() > model.Offset(sequence) {
+			return t.Epoch, true
+		}
+	}
+	if e, ok := read[sequence]; ok {
+		return e, true
+	}
+	for _, t := range p.Holding().Tips {
+		if t.Last == sequence {
+			return t.Epoch, true
+		}
+	}
+	return rfc46.Epoch{}, false
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/runbatch"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -30,7 +31,7 @@ func (r *Reader) Detach() { r.buf = nil }
 
 // Read calls each with some consecutive records from the start of [from, end), until it returns false. If the store lacks
 // the first record, Read returns where that gap ends.
-func (r *Reader) Read(of rfc46.Partition, from, end uint64, each func(content []byte, timestamp int64) bool) (gapEnd uint64, err error) {
+func (r *Reader) Read(of rfc46.Partition, from, end uint64, each func(content []byte, timestamp int64, e rfc46.Epoch) bool) (gapEnd uint64, err error) {
 	p := r.logs.find(of)
 	if p == nil {
 		return 0, nil
@@ -47,10 +48,11 @@ func (r *Reader) Read(of rfc46.Partition, from, end uint64, each func(content []
 	return 0, err
 }
 
-func eachRecord(batches []record.Batch, from, end model.Offset, each func([]byte, int64) bool) error {
+func eachRecord(batches []record.Batch, from, end model.Offset, each func([]byte, int64, rfc46.Epoch) bool) error {
 	for _, b := range batches {
+		e := runbatch.EpochOf(b)
 		for x, err := range b.Records(0) {
-			if err != nil || x.Offset >= end || x.Offset >= from && !each(x.Value, x.Timestamp) {
+			if err != nil || x.Offset >= end || x.Offset >= from && !each(x.Value, x.Timestamp, e) {
 				return err
 			}
 		}
@@ -113,6 +115,28 @@ func (r *Reader) load(x *piece, from model.Offset, maxBytes int) (resumes model.
 	return resumes, err
 }
 
+// EpochAt implements [rfc46.Log].
+func (l *Logs) EpochAt(of rfc46.Partition, sequence uint64) rfc46.Epoch {
+	if p := l.find(of); p != nil {
+		return l.epochAt(p, sequence)
+	}
+	return rfc46.Epoch{}
+}
+
+// epochAt leaves damage to other reads, so that it calls no watcher.
+func (l *Logs) epochAt(p *Partition, sequence uint64) rfc46.Epoch {
+	r := l.NewReader()
+	for _, x := range p.pieces() {
+		if held, ok := x.held().From(sequence); ok && held.From == sequence {
+			l.touch(p)
+			if _, err := r.load(x, model.Offset(sequence), 1); err == nil && len(r.batches) > 0 {
+				return runbatch.EpochOf(r.batches[0])
+			}
+		}
+	}
+	return rfc46.Epoch{}
+}
+
 // locateDamage finds out which records of a piece are damaged, after a read has failed.
 func (l *Logs) locateDamage(p *Partition, x *piece) {
 	// If the scrub fails, so does the next read, which reports that.
@@ -148,7 +172,7 @@ func (r *Reader) Locate(of rfc46.Partition, before time.Time) (found rfc46.Mark)
 		}
 		// The time index has no checksum, so only the record's own timestamp counts.
 		end := old[len(old)-1].To
-		_, _ = r.Read(of, end-1, end, func(_ []byte, timestamp int64) bool {
+		_, _ = r.Read(of, end-1, end, func(_ []byte, timestamp int64, _ rfc46.Epoch) bool {
 			if at := rfc46.Timestamp(timestamp); at.Before(before) && end > found.Sequence {
 				found = rfc46.Mark{Sequence: end, Time: at}
 			}

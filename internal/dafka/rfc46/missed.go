@@ -1,0 +1,156 @@
+package rfc46
+
+import (
+	"slices"
+	"time"
+)
+
+// A consumer takes the records of every branch. If a message proves that it has missed some, it follows their epochs back to one
+// that it knows, and fetches them from there. Until then it ignores that branch, so the branch stays in order, and a consumer
+// that stops meanwhile finds the same proof again.
+
+// missed is the fetch of the records that a consumer has missed.
+type missed struct {
+	cursor
+	steps []step // The last one is being fetched.
+	// branchEnd is one past the record that proved the miss.
+	branchEnd uint64
+}
+
+// step is a range of one epoch's records.
+type step struct {
+	Epoch
+	Range
+	// isProbe is set if only the epoch's ID is known. Its last record tells the rest.
+	isProbe bool
+}
+
+// follows reports whether a message agrees with what the consumer has had. Otherwise it starts to fetch the missed records.
+func (c *Consumer) follows(now time.Time, f *trackedPartition, m *Message) bool {
+	for t := range m.tips() {
+		switch {
+		case len(f.history) == 0 && t.Base < f.next && f.next <= t.Last+1: // The position came without epochs.
+			f.history = f.history.Add(t.Epoch, f.next-1)
+		case !f.history.hasMissed(t, f.next) && !f.isRepublished(m):
+		case t.Last == m.Sequence && c.precedesSubscription(now, f, m.Age):
+			f.history = f.history.Add(t.Epoch, t.Last)
+			c.moveTo(now, &f.cursor, t.Last+1)
+		default:
+			if f.missed == nil {
+				f.missed = &missed{cursor: newCursor(f.Partition), branchEnd: t.Last + 1}
+				if !slices.Contains(c.catchingUp, f) {
+					c.catchingUp = append(c.catchingUp, f)
+				}
+				f.plan(t)
+				c.beginStep(now, f)
+			}
+			return false
+		}
+	}
+	return true
+}
+
+// isRepublished reports whether a publisher sends a new record with a sequence number that the consumer has passed. After a restore
+// from an old backup, its epoch may be neither in the consumer's history nor after it.
+func (f *trackedPartition) isRepublished(m *Message) bool {
+	return m.Kind == Record && m.Sequence < f.next && m.Detail != nil && m.Detail.IsPublisher && len(f.history) > 0 && f.history.end(m.Epoch.ID) <= m.Sequence
+}
+
+func (c *Consumer) precedesSubscription(now time.Time, f *trackedPartition, age Age) bool {
+	return c.opts.Reset != Earliest && age.duration() > elapsed(c.since(f.Subject), now)
+}
+
+// plan adds the steps that fetch a tip's branch, as far back as the tip tells.
+func (f *trackedPartition) plan(t Tip) {
+	x, h := f.missed, f.history
+	from := max(t.Base, h.end(t.ID))
+	x.steps = append(x.steps, step{Epoch: t.Epoch, Range: Range{from, max(from, min(t.Last+1, f.next))}})
+	switch end := h.end(t.Parent); {
+	case h.find(t.ID) != nil || t.Parent == 0 || end >= t.Base:
+	case end > 0:
+		x.steps = append(x.steps, step{Epoch: Epoch{ID: t.Parent}, Range: Range{end, t.Base}})
+	default:
+		x.steps = append(x.steps, step{Epoch: Epoch{ID: t.Parent}, Range: Range{t.Base - 1, t.Base}, isProbe: true})
+	}
+}
+
+func (x *missed) step() *step { return &x.steps[len(x.steps)-1] }
+
+// beginStep fetches the last step's records.
+func (c *Consumer) beginStep(now time.Time, f *trackedPartition) {
+	x, s := f.missed, f.missed.step()
+	c.stopFetch(&x.cursor)
+	x.next, x.end, x.bounded, x.wanted = s.From, s.To, true, s.ID
+	c.fetchIfMissing(now, &x.cursor)
+	c.continueMissed(now, f)
+}
+
+// continueMissed begins the next step if the current one is over.
+func (c *Consumer) continueMissed(now time.Time, f *trackedPartition) {
+	x := f.missed
+	if x == nil || x.fetchEnd != 0 && x.next < x.step().To {
+		return
+	}
+	s := x.step()
+	if x.next < s.To { // No node has responded. The next proof starts again.
+		c.endMissed(f)
+		return
+	}
+	if !s.isProbe {
+		f.history = f.history.extend(s.Epoch, s.To)
+	}
+	if x.steps = x.steps[:len(x.steps)-1]; len(x.steps) > 0 {
+		c.beginStep(now, f)
+		return
+	}
+	c.endMissed(f)
+	f.markPublished(x.branchEnd - 1)
+	c.moveTo(now, &f.cursor, f.next)
+}
+
+func (c *Consumer) endMissed(f *trackedPartition) {
+	if f.missed != nil {
+		c.stopFetch(&f.missed.cursor)
+		f.missed = nil
+	}
+}
+
+// checkBranch handles a record that has an epoch, and reports whether it is left for f's own cursor.
+func (c *Consumer) checkBranch(now time.Time, f *trackedPartition, m *Message, content []byte) bool {
+	if c.takeMissed(now, f, m, content) {
+		return false
+	}
+	if end := f.history.end(m.Epoch.ID); end > m.Sequence {
+		if m.Sequence == f.next { // The position is that after a record of a shorter branch.
+			c.moveTo(now, &f.cursor, end)
+		}
+		return false
+	}
+	if c.follows(now, f, m) {
+		return true
+	}
+	c.takeMissed(now, f, m, content)
+	return false
+}
+
+// takeMissed handles a record, and reports whether it is the next missed one.
+func (c *Consumer) takeMissed(now time.Time, f *trackedPartition, m *Message, content []byte) bool {
+	x := f.missed
+	if x == nil || m.Sequence != x.next || !m.Epoch.ID.Is(x.wanted) {
+		return false
+	}
+	switch isOld := c.precedesSubscription(now, f, m.Age); {
+	case isOld:
+		f.history = f.history.Add(m.Epoch, m.Sequence)
+	case x.step().isProbe:
+		x.steps = x.steps[:len(x.steps)-1]
+		f.plan(Tip{m.Epoch, m.Sequence})
+		c.beginStep(now, f)
+		return true
+	default:
+		c.deliver(f, m, content)
+	}
+	c.advance(now, &x.cursor)
+	c.continueMissed(now, f)
+	return true
+}

@@ -1,0 +1,181 @@
+package rfc46
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A store keeps one branch under the producer's address: the longest, or in a published partition the publisher's. The store that
+// has another branch moves it to a partition of its own, which nodes then replicate and consume like any other.
+//
+// Each range of consecutive records in a store is of one branch, because a writer takes no record that contradicts its neighbors.
+// So two stores differ only if the tip of some range contradicts the other store, and heads need state only the tips.
+
+// branchSeparator separates the parts of a branch's address.
+const branchSeparator = "~"
+
+// Branch returns the partition that takes a branch of p from a sequence number on. The name must differ between branches.
+func (p Partition) Branch(from uint64, name string) Partition {
+	return Partition{p.Subject, p.Address + branchSeparator + strconv.FormatUint(from, 10) + branchSeparator + name}
+}
+
+// maxBranchSuffix is what a branch may add to the length of an address.
+const maxBranchSuffix = 80
+
+// Origin returns the partition that p is a branch of, and the branch's first sequence number. For another partition, it returns
+// p and 0.
+func (p Partition) Origin() (origin Partition, first uint64) {
+	parts := strings.Split(p.Address, branchSeparator)
+	if n := len(parts); n >= 3 {
+		if first, err := strconv.ParseUint(parts[n-2], 10, 64); err == nil && first <= MaxSequence {
+			return Partition{p.Subject, strings.Join(parts[:n-2], branchSeparator)}, first
+		}
+	}
+	return p, 0
+}
+
+// Log is what a writer reads of its store to compare branches.
+type Log interface {
+	// Holding returns what the store has of a partition, with the tips.
+	Holding(p Partition) Holding
+	// EpochAt returns the epoch of a record, or the zero Epoch if it has none or cannot be read.
+	EpochAt(p Partition, sequence uint64) Epoch
+}
+
+// Split tells a store to give up a branch. Afterwards the driver reports what is left with [Writer.Stored], and calls
+// [Writer.AppendFailed]. If the split fails or is lost, a later head repeats it.
+type Split struct {
+	Partition
+	// Range holds the branch's records. It ends with a range of the store's holding.
+	Range
+	// Tip is the epoch of the last of them.
+	Tip EpochID
+	// IsPartial says that the branch may begin earlier, among records that one of the two stores lacks.
+	IsPartial bool
+}
+
+// IsLostAtSource reports whether the branch has records that a published topic has lost. Like a follower in Kafka, the store then
+// truncates them, and does not offer them as a partition.
+func (s *Split) IsLostAtSource() bool { return s.Tip.isLeaderEpoch() }
+
+// dropped is the first record of a branch that the writer has given up. Another store may still have that branch and respond
+// first, so the writer rejects the record until the mark's time.
+type dropped struct {
+	Mark
+	epoch EpochID
+}
+
+// fits reports whether the record at a cursor agrees with its neighbors. Otherwise the writer asks which branch is longer.
+func (w *Writer) fits(now time.Time, p *writerPartition, c *cursor, e Epoch) bool {
+	before := c.tip.Epoch
+	if c.tip.ID == 0 || c.tip.Last+1 != c.next {
+		before = tipAt(p.held.Tips, c.next-1)
+	}
+	switch {
+	case c.next == p.dropped.Sequence && e.ID.Is(p.dropped.epoch) && now.Before(p.dropped.Time):
+	case before.ID.Contradicts(e.idAt(c.next - 1)):
+		w.queueAck(p) // The ACK shows a producer that it was rolled back.
+		w.askEpoch(now, p, c.next)
+	case c == p.repair && c.next+1 == c.end && w.opts.Log != nil && w.opts.Log.EpochAt(p.Partition, c.end).idAt(c.next).Contradicts(e.ID):
+		w.askEpoch(now, p, c.end)
+	default:
+		c.tip = Tip{e, c.next}
+		return true
+	}
+	return false
+}
+
+// askEpoch asks the stores for the epoch of a record. The requests that several messages cause are sent once.
+func (w *Writer) askEpoch(now time.Time, p *writerPartition, sequence uint64) {
+	if sequence != p.asked.Sequence || now.Sub(p.asked.Time) >= w.retry {
+		p.asked = Mark{sequence, now}
+		w.sends = append(w.sends, Send{Message: Message{Kind: GetEpoch, Topic: p.address, Address: w.self, Subject: p.subject, Sequence: sequence}})
+	}
+}
+
+// compare splits off a branch that contradicts a head, if that of the head's sender takes precedence.
+func (w *Writer) compare(now time.Time, p *writerPartition, m *Message) {
+	d := m.Detail
+	if d == nil || d.Store == "" || d.Store == w.opts.Store || m.Epoch.ID == 0 && len(d.Tips) == 0 || w.opts.Log == nil || p.isSplitting {
+		return
+	}
+	ours, theirs := w.opts.Log.Holding(p.Partition), m.Holding()
+	ourRanges, theirRanges := ours.Held(), theirs.Held()
+	for t := range m.tips() {
+		other, ok := theirRanges.around(t.Last)
+		for _, own := range ourRanges {
+			switch {
+			case !ok || own.From > t.Last || p.isSplitting || !w.yields(own, other, t, d):
+			case own.To < other.From:
+				w.splitLaterEpochs(now, p, Tip{tipAt(ours.Tips, own.To-1), own.To - 1}, own.From, t.ID)
+			case t.Base <= own.To:
+				w.findSplit(now, p, Tip{tipAt(ours.Tips, own.To-1), own.To - 1}, own.From, t, other.From)
+			case w.opts.AppendsOnly && own.To < ours.End && m.Kind != EpochOf: // No fetch compares the records before its gaps.
+				w.askEpoch(now, p, own.To)
+			}
+		}
+	}
+}
+
+// yields reports whether another store's range takes precedence over the writer's.
+func (w *Writer) yields(own, other Range, t Tip, sender *Detail) bool {
+	if t.ID.isLeaderEpoch() {
+		return sender.IsPublisher
+	}
+	return other.To > own.To || other.To == own.To && sender.Store > w.opts.Store
+}
+
+// findSplit goes back through the epochs of two ranges until they agree. If it needs an earlier epoch of the other range, it asks
+// for that, and the response continues the search.
+func (w *Writer) findSplit(now time.Time, p *writerPartition, own Tip, ownFrom uint64, other Tip, otherFrom uint64) {
+	e, at := own.Epoch, min(own.Last, other.Last)
+	if e.ID == 0 || at < e.Base {
+		e = w.opts.Log.EpochAt(p.Partition, at)
+	}
+	if !e.ID.Contradicts(other.idAt(at)) {
+		return
+	}
+	split := Split{Partition: p.Partition, Range: Range{at, own.Last + 1}, Tip: cmp.Or(own.ID, e.ID), IsPartial: true}
+	for at >= other.Base {
+		split.From = max(e.Base, other.Base, ownFrom)
+		at = split.From - 1
+		if split.From == 0 || !e.idAt(at).Contradicts(other.idAt(at)) {
+			split.IsPartial = false
+			break
+		}
+		if split.From == ownFrom {
+			break
+		}
+		if split.From = at; at < e.Base {
+			if e = w.opts.Log.EpochAt(p.Partition, at); e.ID == 0 {
+				break
+			}
+		}
+	}
+	if split.IsPartial && at < other.Base && at >= max(ownFrom, otherFrom) {
+		w.askEpoch(now, p, at)
+		return
+	}
+	w.split(now, p, split)
+}
+
+// splitLaterEpochs splits off the epochs of a range that began after another store's, although that store's records come later.
+func (w *Writer) splitLaterEpochs(now time.Time, p *writerPartition, own Tip, ownFrom uint64, other EpochID) {
+	split := Split{Partition: p.Partition, Range: Range{own.Last + 1, own.Last + 1}, Tip: own.ID}
+	for e := own.Epoch; e.ID.isAfter(other) && split.From > ownFrom; e = w.opts.Log.EpochAt(p.Partition, split.From-1) {
+		split.From = max(e.Base, ownFrom)
+	}
+	if split.From < split.To {
+		w.split(now, p, split)
+	}
+}
+
+func (w *Writer) split(now time.Time, p *writerPartition, s Split) {
+	if len(p.Address) <= maxName-maxBranchSuffix {
+		w.abandon(p)
+		p.isSplitting, w.splits = true, append(w.splits, s)
+		p.dropped = dropped{Mark{s.From, now.Add(w.maxRetry)}, w.opts.Log.EpochAt(p.Partition, s.From).ID}
+	}
+}
