@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,7 +21,9 @@ import (
 type Record struct {
 	Topic    string
 	Producer string // The producer's address. Topic and producer identify a partition.
-	Sequence uint64 // The position in the partition, starting at 0.
+	// Sequence is the position in the partition, starting at 0. It goes back if sequence numbers were used again, because a
+	// durable producer's volume was rolled back or a published topic lost records. So it does not identify duplicates.
+	Sequence uint64
 	Content  []byte
 }
 
@@ -47,13 +48,16 @@ type ConsumerOptions struct {
 	Sink func([]Record)
 	// Skipped, if set, is notified of gaps. It must not wait for Close either.
 	Skipped func(Skipped)
-	// Positions are the next sequences to consume, such as those of an earlier consumer. Stored positions
-	// (consumer/positions, consumer/group) take precedence.
+	// Positions are the next sequences to consume. To resume after an earlier consumer, use Checkpoint instead: see
+	// [Consumer.Positions]. Checkpoint and stored positions (consumer/positions, consumer/group) take precedence.
 	Positions map[Partition]uint64
 	Log       *slog.Logger // Nil disables logging.
 	// Since, if set, is when the earlier consumer first subscribed. In a partition without a position, the latest
 	// policies start with the records that were published after that.
 	Since time.Time
+	// Checkpoint, if not empty, is the [Consumer.Checkpoint] of an earlier consumer. It takes precedence over Positions and
+	// Since, and stored positions take precedence over it. A malformed one is an [ErrConfig].
+	Checkpoint []byte
 }
 
 // Consumer consumes topics. It is safe for concurrent use.
@@ -65,21 +69,22 @@ type Consumer struct {
 
 	mu            sync.Mutex
 	machine       *rfc46.Consumer
-	delivered     map[rfc46.Partition]uint64 // The positions after the records that Next, Receive and Sink delivered.
-	held          map[rfc46.Partition]uint64 // The start of the records that the last Next or Receive returned.
-	since         map[string]time.Time       // When each topic was first subscribed to. The state machine shares it.
-	saved         bool                       // The stored positions are up to date.
-	ended         bool                       // Set by Close, after which no record is returned.
-	positionStore positionStore              // Nil if positions are not stored.
+	delivered     positions            // The positions after the records that Next, Receive and Sink delivered.
+	held          positions            // The start of the records that the last Next or Receive returned.
+	heldEpochs    rfc46.History        // The memory of held's histories, which is reused so that Next does not allocate.
+	since         map[string]time.Time // When each topic was first subscribed to. The state machine shares it.
+	saved         bool                 // The stored positions are up to date.
+	ended         bool                 // Set by Close, after which no record is returned.
+	positionStore positionStore        // Nil if positions are not stored.
 
 	saving sync.Mutex // Serializes the use of positionStore. It is taken before mu.
 
 	isDelivering atomic.Bool // The inlet waits for the application, and reads no messages.
 
-	records chan []Record
+	records chan batch
 	pending struct { // Records that Next has not returned yet.
 		sync.Mutex
-		records []Record
+		batch
 	}
 	wake    wake.Signal
 	closing context.Context
@@ -95,8 +100,8 @@ const recordsInlet = 0
 func NewConsumer(o ConsumerOptions) (*Consumer, error) {
 	c := &Consumer{
 		config: orDefault(o.Config), o: o, log: orDiscard(o.Log),
-		delivered: map[rfc46.Partition]uint64{}, held: map[rfc46.Partition]uint64{}, since: map[string]time.Time{}, saved: true,
-		records: make(chan []Record, 16), wake: wake.NewSignal(),
+		delivered: positions{}, held: positions{}, since: map[string]time.Time{}, saved: true,
+		records: make(chan batch, 16), wake: wake.NewSignal(),
 	}
 	if err := c.config.Check(); err != nil {
 		return nil, err
@@ -124,8 +129,12 @@ func (c *Consumer) join() error {
 	x := &c.config.Consumer
 	address := mesh.NewAddress()
 	resets := map[Reset]rfc46.Reset{Latest: rfc46.Latest, AfterLatest: rfc46.AfterLatest, Earliest: rfc46.Earliest}
+	next, histories := map[rfc46.Partition]uint64{}, map[rfc46.Partition]rfc46.History{}
+	for of, p := range c.delivered.clone() { // The state machine is ahead of the application, and modifies its histories.
+		next[of], histories[of] = p.next, p.history
+	}
 	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{
-		Address: address, Reset: resets[x.Reset], Siblings: x.Siblings, Positions: maps.Clone(c.delivered),
+		Address: address, Reset: resets[x.Reset], Siblings: x.Siblings, Positions: next, Histories: histories,
 		Since: c.since, GapTimeout: cmp.Or(c.config.GapTimeout, rfc46.Forever), DiscoveryTime: c.config.Beacon.Timeout,
 	})
 	c.closing, c.close = context.WithCancel(context.Background())
@@ -207,23 +216,36 @@ func (c *Consumer) Subscription() []string {
 func (c *Consumer) Lag() map[Partition]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return exportPositions(c.machine.Lag())
+	lag := map[Partition]uint64{}
+	for of, n := range c.machine.Lag() {
+		lag[Partition{of.Subject, of.Address}] = n
+	}
+	return lag
 }
 
 // Positions returns the next sequence of each partition, after the records that Next, Receive and Sink have
 // delivered.
+//
+// That is not enough to resume without loss. If sequence numbers are used again (see [Record]), a consumer that starts from
+// these positions misses the new records below them. Store a [Consumer.Checkpoint] instead.
 func (c *Consumer) Positions() map[Partition]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return exportPositions(c.delivered)
+	next := make(map[Partition]uint64, len(c.delivered))
+	for of, p := range c.delivered {
+		next[Partition{of.Subject, of.Address}] = p.next
+	}
+	return next
 }
 
-func exportPositions(m map[rfc46.Partition]uint64) map[Partition]uint64 {
-	out := make(map[Partition]uint64, len(m))
-	for p, n := range m {
-		out[Partition{p.Subject, p.Address}] = n
-	}
-	return out
+// Checkpoint returns an opaque value with which a later consumer resumes: see [ConsumerOptions]. It covers the records that
+// Next and Receive have returned, and those of the calls of Sink that have returned. Besides the positions, it has the times
+// of the subscriptions, and what tells records with the same sequence number apart.
+func (c *Consumer) Checkpoint() []byte {
+	c.mu.Lock()
+	done := c.progressLocked()
+	c.mu.Unlock()
+	return done.encode()
 }
 
 // Next returns the next record. The stored position moves past it on the next call or on Close, so it is delivered
@@ -244,69 +266,66 @@ func (c *Consumer) ReceiveMost(ctx context.Context, most int) ([]Record, error) 
 	c.pending.Lock()
 	defer c.pending.Unlock()
 	c.release()
-	records := c.pending.records
-	if len(records) == 0 {
+	if len(c.pending.records) == 0 {
 		var err error
-		if records, err = c.take(ctx); err != nil {
+		if c.pending.batch, err = c.take(ctx); err != nil {
 			return nil, err
 		}
 	}
-	rest := records[len(records):]
-	if most > 0 && len(records) > most {
-		records, rest = records[:most:most], records[most:]
-	}
-	c.pending.records = rest
-	if !c.markDelivered(records, true) {
+	b := c.pending.cut(most)
+	if !c.markDelivered(b, true) {
 		return nil, ErrClosed
 	}
-	return records, nil
+	return b.records, nil
 }
 
-func (c *Consumer) take(ctx context.Context) ([]Record, error) {
+func (c *Consumer) take(ctx context.Context) (batch, error) {
 	select {
-	case records := <-c.records:
-		return records, nil
+	case b := <-c.records:
+		return b, nil
 	default:
 	}
 	select {
-	case records := <-c.records:
-		return records, nil
+	case b := <-c.records:
+		return b, nil
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return batch{}, context.Cause(ctx)
 	case <-c.closing.Done():
-		return nil, ErrClosed
+		return batch{}, ErrClosed
 	}
 }
 
 // markDelivered advances the positions past delivered records. If they are held, the stored positions stay before them
 // until release. It returns false if the consumer is closed.
-func (c *Consumer) markDelivered(records []Record, held bool) bool {
+func (c *Consumer) markDelivered(b batch, held bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ended {
 		return false
 	}
-	for i := range records {
-		r := &records[i]
-		if i > 0 && records[i-1].Topic == r.Topic && records[i-1].Producer == r.Producer {
-			continue
+	for len(b.records) > 0 {
+		run := b.cut(b.runLength())
+		first, last, epoch := &run.records[0], &run.records[len(run.records)-1], run.firstEpoch()
+		of := rfc46.Partition{Subject: first.Topic, Address: first.Producer}
+		p := c.delivered[of]
+		if held && c.positionStore != nil {
+			p.moveBefore(epoch, first.Sequence)
+			c.holdLocked(of, p)
 		}
-		if i > 0 {
-			c.advanceLocked(&records[i-1])
-		}
-		if at := (rfc46.Partition{Subject: r.Topic, Address: r.Producer}); held && c.positionStore != nil {
-			if _, ok := c.held[at]; !ok {
-				c.held[at] = r.Sequence
-			}
-		}
+		p.movePast(epoch, last.Sequence)
+		c.delivered[of] = p
 	}
-	c.advanceLocked(&records[len(records)-1])
+	c.saved = false
 	return true
 }
 
-func (c *Consumer) advanceLocked(last *Record) {
-	c.delivered[rfc46.Partition{Subject: last.Topic, Address: last.Producer}] = last.Sequence + 1
-	c.saved = false
+// holdLocked keeps a partition's stored position at p until release, unless it is held already.
+func (c *Consumer) holdLocked(of rfc46.Partition, p position) {
+	if _, ok := c.held[of]; !ok {
+		start := len(c.heldEpochs)
+		c.heldEpochs = append(c.heldEpochs, p.history...)
+		c.held[of] = position{p.next, c.heldEpochs[start:]}
+	}
 }
 
 // release marks the last returned records as processed.
@@ -318,7 +337,7 @@ func (c *Consumer) release() {
 	defer c.mu.Unlock()
 	if len(c.held) > 0 {
 		clear(c.held)
-		c.saved = false
+		c.heldEpochs, c.saved = c.heldEpochs[:0], false
 	}
 }
 
@@ -350,27 +369,27 @@ func (c *Consumer) receive(b *zmtp.Batch, from string) {
 		}
 		c.machine.Handle(now, &m, content, from)
 	}
-	records, _ := c.applyEffectsLocked()
+	delivery, _ := c.applyEffectsLocked()
 	c.mu.Unlock()
 	c.wake.Wake() // The deadline may have changed.
-	if len(records) == 0 {
+	if len(delivery.records) == 0 {
 		b.Release()
 		return
 	}
-	c.deliver(records) // The records alias the batch, so it is not released.
+	c.deliver(delivery) // The records alias b, so it is not released.
 }
 
 // deliver passes records to the application and blocks until it accepts them.
-func (c *Consumer) deliver(records []Record) {
+func (c *Consumer) deliver(b batch) {
 	c.isDelivering.Store(true)
 	defer c.isDelivering.Store(false)
 	if c.o.Sink != nil {
-		c.o.Sink(records)
-		c.markDelivered(records, false)
+		c.o.Sink(b.records)
+		c.markDelivered(b, false)
 		return
 	}
 	select {
-	case c.records <- records:
+	case c.records <- b:
 	case <-c.closing.Done():
 	}
 }
@@ -410,7 +429,7 @@ func (c *Consumer) run() {
 }
 
 // applyEffectsLocked performs the state machine's effects, and returns the records to deliver and the skipped ranges.
-func (c *Consumer) applyEffectsLocked() (records []Record, skips []rfc46.Skip) {
+func (c *Consumer) applyEffectsLocked() (batch, []rfc46.Skip) {
 	e := c.machine.Drain()
 	c.node.Publish(e.Sends)
 	if !c.isDelivering.Load() { // Otherwise the stores' responses may be waiting to be read.
@@ -420,15 +439,9 @@ func (c *Consumer) applyEffectsLocked() (records []Record, skips []rfc46.Skip) {
 		delete(c.delivered, p)
 		c.saved = false
 	}
-	if len(e.Deliveries) > 0 {
-		records = make([]Record, len(e.Deliveries))
-	}
-	for i := range e.Deliveries {
-		d := &e.Deliveries[i]
-		records[i] = Record{d.Subject, d.Address, d.Sequence, d.Content}
-	}
+	b := newBatch(e.Deliveries)
 	clear(e.Deliveries) // The state machine must not keep the records alive.
-	return records, slices.Clone(e.Skips)
+	return b, slices.Clone(e.Skips)
 }
 
 // reportSkips reports gaps. It runs without the lock, because the callback may call the consumer.

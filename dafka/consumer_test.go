@@ -42,7 +42,7 @@ func TestSlowApplicationIsNotBlamedOnTheStores(t *testing.T) {
 	if err := c.Subscribe("t"); err != nil {
 		t.Fatal(err)
 	}
-	c.deliver([]Record{{Topic: "t", Producer: "Q"}})
+	c.deliver(batch{records: []Record{{Topic: "t", Producer: "Q"}}})
 	if text := stall(); !strings.Contains(text, "remove-store") {
 		t.Errorf("while the application is idle: %q", text)
 	}

@@ -17,6 +17,8 @@
 // are lost: a node that misses a record fetches it from the producer, which keeps it until a store acknowledges it,
 // or from a store. There is no order between partitions.
 //
+// A consumer resumes after a restart with consumer/positions, consumer/group or a [Consumer.Checkpoint].
+//
 // A [Config] has the keys and defaults of the C implementation's ZPL files, and some extensions.
 //
 // Packages dafka/store and dafka/tower implement the other two roles.

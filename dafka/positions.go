@@ -2,28 +2,54 @@ package dafka
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
-	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// positions holds the next sequence of each partition.
-type positions map[rfc46.Partition]uint64
+// position is where a consumer resumes in a partition.
+type position struct {
+	next    uint64
+	history rfc46.History // Empty if the records have no epochs.
+}
+
+// movePast counts a record as processed. It may modify the history in place.
+func (p *position) movePast(e rfc46.Epoch, sequence uint64) {
+	if p.next = sequence + 1; e.ID != 0 {
+		p.history = p.history.Add(e, sequence)
+	}
+}
+
+// moveBefore makes a record the next one. The earlier records of its epoch have been processed or passed.
+func (p *position) moveBefore(e rfc46.Epoch, sequence uint64) {
+	if p.next = sequence; sequence > e.Base {
+		p.movePast(e, sequence-1)
+	}
+}
+
+func (p position) equal(q position) bool {
+	return p.next == q.next && slices.Equal(p.history, q.history)
+}
+
+type positions map[rfc46.Partition]position
+
+// clone copies the histories too.
+func (all positions) clone() positions {
+	out := make(positions, len(all))
+	for of, p := range all {
+		out[of] = position{p.next, slices.Clone(p.history)}
+	}
+	return out
+}
 
 // progress is what a consumer stores.
 type progress struct {
-	next  positions
-	since map[string]time.Time // When each topic was first subscribed to.
+	positions positions
+	since     map[string]time.Time // When each topic was first subscribed to.
 }
 
 // positionStore stores positions across restarts of a consumer.
@@ -57,7 +83,14 @@ func newPositionStore(c *Config) positionStore {
 // loadPositions fills c.delivered and c.since. Stored positions take precedence over the options.
 func (c *Consumer) loadPositions() error {
 	for p, next := range c.o.Positions {
-		c.delivered[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = next
+		c.delivered[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = position{next: next}
+	}
+	if len(c.o.Checkpoint) > 0 {
+		kept, err := decodeProgress(c.o.Checkpoint)
+		if err != nil {
+			return fmt.Errorf("%w: ConsumerOptions.Checkpoint: %w", ErrConfig, err)
+		}
+		c.resume(kept)
 	}
 	if c.positionStore = newPositionStore(c.config); c.positionStore == nil {
 		return nil
@@ -68,9 +101,18 @@ func (c *Consumer) loadPositions() error {
 	if err != nil {
 		return errors.Join(err, c.positionStore.close())
 	}
-	maps.Copy(c.delivered, kept.next)
-	maps.Copy(c.since, kept.since)
+	c.resume(kept)
 	return nil
+}
+
+func (c *Consumer) resume(kept progress) {
+	maps.Copy(c.delivered, kept.positions.clone())
+	maps.Copy(c.since, kept.since)
+}
+
+// progressLocked returns a copy of the progress after the delivered records.
+func (c *Consumer) progressLocked() progress {
+	return progress{c.delivered.clone(), maps.Clone(c.since)}
 }
 
 // savePeriodically stores the positions periodically until the consumer is closed.
@@ -103,8 +145,8 @@ func (c *Consumer) savePositions(ctx context.Context) error {
 		c.mu.Unlock()
 		return nil
 	}
-	done := progress{maps.Clone(c.delivered), maps.Clone(c.since)}
-	maps.Copy(done.next, c.held)
+	done := c.progressLocked()
+	maps.Copy(done.positions, c.held.clone())
 	c.saved = true
 	c.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, positionStoreTimeout)
@@ -117,72 +159,3 @@ func (c *Consumer) savePositions(ctx context.Context) error {
 	}
 	return err
 }
-
-// positionsFile is a file with a JSON list.
-type positionsFile string
-
-// position is one element of a positionsFile.
-type position struct {
-	Partition
-	Next uint64 `json:"next"`
-	// Since is the time of the first subscription to the topic. A topic without positions has an element without a producer.
-	Since time.Time `json:"since,omitzero"`
-}
-
-func (name positionsFile) load(context.Context) (progress, error) {
-	kept := progress{positions{}, map[string]time.Time{}}
-	text, err := os.ReadFile(string(name))
-	if errors.Is(err, fs.ErrNotExist) {
-		if _, err = os.Stat(filepath.Dir(string(name))); err == nil {
-			return kept, nil
-		}
-	}
-	var list []position
-	if err == nil {
-		err = json.Unmarshal(text, &list)
-	}
-	if err != nil {
-		return kept, fmt.Errorf("%w: consumer/positions: %s: %w", ErrConfig, name, err)
-	}
-	for _, p := range list {
-		if rfc46.CheckName(p.Topic) != nil || rfc46.CheckName(p.Producer) != nil || p.Next > rfc46.MaxSequence+1 {
-			return kept, fmt.Errorf("%w: consumer/positions: %s: no position: %+v", ErrConfig, name, p)
-		}
-		if p.Producer != "" {
-			kept.next[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = p.Next
-		}
-		if !p.Since.IsZero() {
-			kept.since[p.Topic] = p.Since
-		}
-	}
-	if info, err := os.Stat(string(name)); err == nil && len(kept.since) == 0 { // An earlier release wrote the file.
-		for p := range kept.next {
-			kept.since[p.Subject] = info.ModTime()
-		}
-	}
-	return kept, nil
-}
-
-func (name positionsFile) save(_ context.Context, done progress) error {
-	list := make([]position, 0, len(done.next))
-	unplaced := maps.Clone(done.since)
-	for p, next := range done.next {
-		list = append(list, position{Partition{p.Subject, p.Address}, next, done.since[p.Subject].UTC()})
-		delete(unplaced, p.Subject)
-	}
-	for topic, since := range unplaced {
-		list = append(list, position{Partition: Partition{Topic: topic}, Since: since.UTC()})
-	}
-	slices.SortFunc(list, func(a, b position) int {
-		return strings.Compare(a.Topic+"\x00"+a.Producer, b.Topic+"\x00"+b.Producer)
-	})
-	text, err := json.MarshalIndent(list, "", "\t")
-	if err != nil {
-		return err
-	}
-	return vfs.WriteFile(vfs.OS{}, string(name), append(text, '\n'))
-}
-
-func (name positionsFile) isExpiring() bool { return false }
-
-func (name positionsFile) close() error { return nil }

@@ -3,7 +3,6 @@ package dafka
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -23,15 +22,16 @@ import (
 //
 // The metadata of each commit has the times of the subscriptions that may match its topic. Without those, as after a reset
 // by Kafka's tools, the partitions after the last committed one count as new, because they are numbered in order of arrival.
+// The metadata also has the position's epochs: see [commitMetadata].
 type positionsGroup struct {
 	group   string
 	cluster *cluster.Map
 	admin   *admin.Client
-	saved   positions
+	saved   map[rfc46.Partition]committed
 	renewAt time.Time // When all positions are committed again.
 	reset   Reset
 	begun   map[string]int // For each topic, one past the last partition with a committed offset.
-	// producers lists each topic's producers, indexed by partition.
+	// producers lists each topic's producers, indexed by partition, as entries for [rfc46.ParseEntry].
 	producers map[string][]string
 	ids       map[string]model.TopicID
 }
@@ -45,20 +45,6 @@ const (
 	// renewInterval is below any value of offsets.retention.minutes.
 	renewInterval = 30 * time.Second
 )
-
-// commitMetadata is the metadata of a commit, as JSON.
-type commitMetadata struct {
-	Since map[string]time.Time `json:"since"`
-}
-
-// sinceOf returns nil if another client has made the commit.
-func sinceOf(at admin.GroupOffset) map[string]time.Time {
-	var m commitMetadata
-	if json.Unmarshal([]byte(at.Metadata), &m) != nil {
-		return nil
-	}
-	return m.Since
-}
 
 func newPositionsGroup(group string, brokers []string, reset Reset) *positionsGroup {
 	o := conn.Options{ClientID: "barnabas-dafka"}
@@ -108,7 +94,7 @@ func (g *positionsGroup) refreshProducers(ctx context.Context, names ...string) 
 func (g *positionsGroup) noteID(topic string, id model.TopicID) {
 	if was, ok := g.ids[topic]; ok && was != id {
 		delete(g.begun, topic)
-		maps.DeleteFunc(g.saved, func(of rfc46.Partition, _ uint64) bool { return of.Subject == topic })
+		maps.DeleteFunc(g.saved, func(of rfc46.Partition, _ committed) bool { return of.Subject == topic })
 	}
 	g.ids[topic] = id
 }
@@ -129,50 +115,81 @@ func producersOf(topic model.TopicID, partitions int, settings []admin.Setting) 
 }
 
 func (g *positionsGroup) load(ctx context.Context) (progress, error) {
-	commits, err := g.admin.Commits(ctx, g.group, false)
+	offsets, err := g.admin.Commits(ctx, g.group, false)
 	if err == nil {
 		err = g.refreshProducers(ctx)
+	}
+	commits := parseCommits(offsets)
+	if err == nil {
+		err = g.lowerStarts(ctx, commits)
 	}
 	if err != nil {
 		return progress{}, err
 	}
-	kept, isDated := progress{positions{}, map[string]time.Time{}}, map[string]bool{}
-	for p, at := range commits {
-		if since := sinceOf(at); len(since) > 0 {
-			maps.Copy(kept.since, since)
-			isDated[p.Topic] = true
-		}
-		if producers := g.producers[p.Topic]; p.Index >= 0 && int(p.Index) < len(producers) {
-			kept.next[rfc46.Partition{Subject: p.Topic, Address: producers[p.Index]}] = uint64(at.Next)
-			g.begun[p.Topic] = max(g.begun[p.Topic], int(p.Index)+1)
-		}
-	}
-	g.saved = maps.Clone(kept.next)
-	for topic, first := range g.begun {
-		for _, address := range g.producers[topic][first:] {
-			if !isDated[topic] {
-				kept.next[rfc46.Partition{Subject: topic, Address: address}] = 0
-			}
-		}
-	}
-	return kept, nil
+	return g.restore(commits), nil
 }
 
-// send commits offsets.
-func (g *positionsGroup) send(ctx context.Context, next map[model.Partition]model.Offset, since map[string]time.Time) error {
-	commits, texts := map[model.Partition]admin.GroupOffset{}, map[string][]byte{}
-	for p, offset := range next {
-		if texts[p.Topic] == nil {
-			m := commitMetadata{maps.Clone(since)}
-			maps.DeleteFunc(m.Since, func(prefix string, _ time.Time) bool { return !strings.HasPrefix(p.Topic, prefix) })
+// lowerStarts corrects the commits of begin. They have no epochs, so only the time of the subscription shows that their topic
+// has lost records since, and has used the offsets again.
+func (g *positionsGroup) lowerStarts(ctx context.Context, commits []commit) error {
+	starts := map[string]map[model.Partition]model.Offset{}
+	for i := range commits {
+		c := &commits[i]
+		at := cmp.Or(c.Since[c.Topic], c.Since[""])
+		if !c.IsStart || c.next == 0 || at.IsZero() || len(g.producers[c.Topic]) == 0 {
+			continue
+		}
+		if starts[c.Topic] == nil {
 			var err error
-			if texts[p.Topic], err = json.Marshal(m); err != nil {
+			if starts[c.Topic], err = g.offsetsAt(ctx, at, c.Topic); err != nil {
 				return err
 			}
 		}
-		commits[p] = admin.GroupOffset{Next: offset, Epoch: model.NoEpoch, Metadata: string(texts[p.Topic])}
+		if start, ok := starts[c.Topic][c.Partition]; ok {
+			c.next = min(c.next, uint64(start))
+		}
 	}
-	return g.admin.SetCommits(ctx, g.group, commits)
+	return nil
+}
+
+// restore takes note of the group's commits, and returns the progress that they stand for.
+func (g *positionsGroup) restore(commits []commit) progress {
+	kept, isDated := progress{positions{}, map[string]time.Time{}}, map[string]bool{}
+	for _, c := range commits {
+		if len(c.Since) > 0 {
+			maps.Copy(kept.since, c.Since)
+			isDated[c.Topic] = true
+		}
+		if c.Index >= 0 && int(c.Index) < len(g.producers[c.Topic]) {
+			g.begun[c.Topic] = max(g.begun[c.Topic], int(c.Index)+1)
+		}
+	}
+	g.saved = assignCommits(commits, g.producers)
+	for of, c := range g.saved {
+		kept.positions[of] = c.position
+	}
+	for topic, firstNew := range g.begun {
+		for i, entry := range g.producers[topic] {
+			of, isRetired := rfc46.ParseEntry(topic, entry)
+			if _, ok := kept.positions[of]; !ok && !isDated[topic] && (i >= firstNew || isRetired) {
+				kept.positions[of] = position{}
+			}
+		}
+	}
+	return kept
+}
+
+// send commits offsets, each with the times of the subscriptions that may match its topic.
+func (g *positionsGroup) send(ctx context.Context, commits []commit, since map[string]time.Time) (err error) {
+	offsets := make(map[model.Partition]admin.GroupOffset, len(commits))
+	for _, c := range commits {
+		c.Since = maps.Clone(since)
+		maps.DeleteFunc(c.Since, func(prefix string, _ time.Time) bool { return !strings.HasPrefix(c.Topic, prefix) })
+		if offsets[c.Partition], err = c.offset(); err != nil {
+			return err
+		}
+	}
+	return g.admin.SetCommits(ctx, g.group, offsets)
 }
 
 // offsetsAt returns where a topic's partitions ended at a time.
@@ -221,7 +238,7 @@ func (g *positionsGroup) begin(ctx context.Context, since map[string]time.Time) 
 			maps.DeleteFunc(start, func(_ model.Partition, first model.Offset) bool { return first > 0 })
 		}
 		if err == nil && len(start) > 0 {
-			err = g.send(ctx, start, since)
+			err = g.send(ctx, startCommits(start), since)
 		}
 		if errors.Is(err, wire.UnknownTopicOrPartition) { // It was deleted, or not every broker knows it yet.
 			delete(g.producers, topic)
@@ -237,6 +254,9 @@ func (g *positionsGroup) begin(ctx context.Context, since map[string]time.Time) 
 // partition returns the Kafka partition of a producer, if the broker has one.
 func (g *positionsGroup) partition(of rfc46.Partition) (p model.Partition, ok bool) {
 	i := slices.Index(g.producers[of.Subject], of.Address)
+	if origin, _ := of.Origin(); i < 0 && origin != of {
+		i = slices.Index(g.producers[of.Subject], rfc46.RetiredEntry(of))
+	}
 	return model.Partition{Topic: of.Subject, Index: int32(i)}, i >= 0
 }
 
@@ -252,7 +272,7 @@ func (g *positionsGroup) save(ctx context.Context, done progress) error {
 func (g *positionsGroup) refreshForCommit(ctx context.Context, done progress) error {
 	due, topics := g.unsaved(done), map[string]bool{}
 	if g.isExpiring() {
-		due = done.next
+		due = done.positions
 		for topic := range done.since {
 			topics[cmp.Or(topic, allTopics)] = true
 		}
@@ -266,14 +286,20 @@ func (g *positionsGroup) refreshForCommit(ctx context.Context, done progress) er
 	return g.refreshProducers(ctx, slices.Sorted(maps.Keys(topics))...)
 }
 
-// unsaved returns the positions that differ from the group's.
+// unsaved returns the positions that differ from the group's, or whose producer has moved to another partition.
 func (g *positionsGroup) unsaved(done progress) positions {
-	changed := maps.Clone(done.next)
-	maps.DeleteFunc(changed, func(of rfc46.Partition, next uint64) bool {
+	changed := maps.Clone(done.positions)
+	maps.DeleteFunc(changed, func(of rfc46.Partition, p position) bool {
 		saved, ok := g.saved[of]
-		return ok && saved == next
+		return ok && saved.equal(p) && g.isIn(of, saved.index)
 	})
 	return changed
+}
+
+// isIn reports whether a Kafka partition belongs to a producer, or is not known to belong to another.
+func (g *positionsGroup) isIn(of rfc46.Partition, index int32) bool {
+	entries := g.producers[of.Subject]
+	return int(index) >= len(entries) || entries[index] == of.Address || entries[index] == rfc46.RetiredEntry(of)
 }
 
 // renew repeats the commits now and then, because the broker expires each offset of a group without members.
@@ -283,7 +309,7 @@ func (g *positionsGroup) renew(ctx context.Context) error {
 	}
 	commits, err := g.admin.Commits(ctx, g.group, false)
 	maps.DeleteFunc(commits, func(p model.Partition, at admin.GroupOffset) bool {
-		return len(g.producers[p.Topic]) == 0 && len(sinceOf(at)) == 0
+		return len(g.producers[p.Topic]) == 0 && len(parseMetadata(at).Since) == 0
 	})
 	if err == nil && len(commits) > 0 {
 		err = g.admin.SetCommits(ctx, g.group, commits)
@@ -298,23 +324,42 @@ func (g *positionsGroup) commit(ctx context.Context, done progress) error {
 	if err := g.begin(ctx, done.since); err != nil {
 		return err
 	}
-	changed, next := g.unsaved(done), map[model.Partition]model.Offset{}
-	for of, at := range changed {
-		if p, ok := g.partition(of); ok {
-			next[p] = model.Offset(at)
-		} else {
-			delete(changed, of)
+	for { // Each round may free a retired partition for its branch's position.
+		due := g.due(done)
+		if len(due) == 0 {
+			return nil
+		}
+		if err := g.send(ctx, slices.Collect(maps.Values(due)), done.since); err != nil {
+			return err
+		}
+		g.noteCommitted(due, done)
+	}
+}
+
+func (g *positionsGroup) noteCommitted(commits map[rfc46.Partition]commit, done progress) {
+	for of, c := range commits {
+		g.saved[of] = committed{done.positions[of], c.Index}
+		g.begun[c.Topic] = max(g.begun[c.Topic], int(c.Index)+1)
+	}
+}
+
+// due returns the commits that can be made now.
+func (g *positionsGroup) due(done progress) map[rfc46.Partition]commit {
+	due := map[rfc46.Partition]commit{}
+	for of, at := range g.unsaved(done) {
+		if p, ok := g.partition(of); ok && !g.holdsOrigin(p, of, done) {
+			due[of] = newCommit(p, of, at)
 		}
 	}
-	if len(next) == 0 {
-		return nil
-	}
-	if err := g.send(ctx, next, done.since); err != nil {
-		return err
-	}
-	maps.Copy(g.saved, changed)
-	for p := range next {
-		g.begun[p.Topic] = max(g.begun[p.Topic], int(p.Index)+1)
-	}
-	return nil
+	return due
+}
+
+// holdsOrigin reports whether a branch's Kafka partition still has the only commit of its origin. The branch then waits for the
+// origin's commit in a later partition. One request for both would not do, because it can fail for one of its partitions.
+func (g *positionsGroup) holdsOrigin(p model.Partition, branch rfc46.Partition, done progress) bool {
+	return slices.ContainsFunc(originsOf(branch), func(origin rfc46.Partition) bool {
+		_, isNeeded := done.positions[origin]
+		saved, ok := g.saved[origin]
+		return isNeeded && ok && saved.index == p.Index
+	})
 }

@@ -4,6 +4,8 @@ package dafka
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-log/barnabas/dafka"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 )
 
 // A consumer can keep its position as the offsets of a Kafka group, on a broker that stores the mesh. Kafka's admin
@@ -156,4 +159,57 @@ func TestGroupFollowsATopicThatIsCreatedAgain(t *testing.T) {
 	must(t, c.Close(testContext(t)))
 	b.publish(p, 20, 10)
 	b.expect(b.consumer("letters", inGroup), p, 20, 10)
+}
+
+// The group's first commit is where the topic ends. The test raises it, as if the topic had lost records since.
+func TestGroupStartsBelowAnEndThatTheTopicHasLost(t *testing.T) {
+	b := newBridgedMesh(t, "offsets.topic.num.partitions=1")
+	inGroup := func(c *dafka.Config) {
+		c.Consumer.Reset, c.Consumer.Group, c.Consumer.Brokers = dafka.Latest, "readers", []string{b.node.Addr}
+	}
+	_, err := b.admin.CreateTopic(testContext(t), 1, 1, map[string]*string{"dafka.publish": new("true")}, "orders")
+	must(t, err)
+	produce := func(order string, at time.Time) {
+		must(t, b.client().ProduceSync(testContext(t), &kgo.Record{Topic: "orders", Value: []byte(order), Timestamp: at}).FirstErr())
+	}
+	produce("old", time.Now().Add(-time.Hour))
+	must(t, b.consumer("orders", inGroup).Close(testContext(t)))
+	offsets, err := b.admin.FetchOffsets(testContext(t), "readers")
+	must(t, err)
+	start, _ := offsets.Lookup("orders", 0)
+	start.At++
+	must(t, b.admin.CommitAllOffsets(testContext(t), "readers", kadm.OffsetsList{start.Offset}.Offsets()))
+
+	produce("first", time.Now())
+	produce("second", time.Now())
+	if r, err := b.consumer("orders", inGroup).Next(testContext(t)); string(r.Content) != "first" {
+		t.Errorf("got %q: %v", r.Content, err)
+	}
+}
+
+func TestGroupKeepsEpochsUntilItIsReset(t *testing.T) {
+	b := newBridgedMesh(t, "offsets.topic.num.partitions=1")
+	p := b.producer("letters")
+	b.publish(p, 0, 10)
+	b.finish(p)
+	config := b.config
+	config.Consumer.Group, config.Consumer.Brokers = "readers", []string{b.node.Addr}
+	run := func(checkpoint []byte) string {
+		c, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: &config, Checkpoint: checkpoint})
+		must(t, err)
+		must(t, c.Close(testContext(t)))
+		return string(c.Checkpoint())
+	}
+	epochs, err := rfc46.History{{Epoch: rfc46.ProducerEpochID("a"), To: 10}}.MarshalText()
+	must(t, err)
+	run(fmt.Appendf(nil, `[{"topic":"letters","producer":%q,"next":10,"epochs":%q}]`, p.Address(), epochs))
+	if got := run(nil); !strings.Contains(got, string(epochs)) {
+		t.Errorf("after a restart: %s", got)
+	}
+	back := kadm.Offsets{}
+	back.AddOffset("letters", 0, 3, -1)
+	must(t, b.admin.CommitAllOffsets(testContext(t), "readers", back))
+	if got := run(nil); strings.Contains(got, "epochs") || !strings.Contains(got, `"next": 3`) {
+		t.Errorf("after a reset: %s", got)
+	}
 }

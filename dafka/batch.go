@@ -1,0 +1,55 @@
+package dafka
+
+import "github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+
+// batch holds records on their way to the application. It may mix partitions, epochs and branches.
+type batch struct {
+	records []Record
+	epochs  []rfc46.Epoch // The epoch of each record, or nil if none has one.
+}
+
+func newBatch(deliveries []rfc46.Delivery) (b batch) {
+	if len(deliveries) > 0 {
+		b.records = make([]Record, len(deliveries))
+	}
+	for i := range deliveries {
+		d := &deliveries[i]
+		if b.records[i] = (Record{d.Subject, d.Address, d.Sequence, d.Content}); d.Epoch.ID == 0 {
+			continue
+		}
+		if b.epochs == nil {
+			b.epochs = make([]rfc46.Epoch, len(deliveries))
+		}
+		b.epochs[i] = d.Epoch
+	}
+	return b
+}
+
+// cut removes and returns at most n records from the front; 0 means no limit.
+func (b *batch) cut(n int) (front batch) {
+	if n <= 0 || n > len(b.records) {
+		n = len(b.records)
+	}
+	if front.records, b.records = b.records[:n:n], b.records[n:]; b.epochs != nil {
+		front.epochs, b.epochs = b.epochs[:n], b.epochs[n:]
+	}
+	return front
+}
+
+// runLength returns how many records at the front share a partition and an epoch. The batch must not be empty.
+func (b *batch) runLength() int {
+	first := &b.records[0]
+	for i := 1; i < len(b.records); i++ {
+		if r := &b.records[i]; r.Topic != first.Topic || r.Producer != first.Producer || b.epochs != nil && b.epochs[i] != b.epochs[0] {
+			return i
+		}
+	}
+	return len(b.records)
+}
+
+func (b *batch) firstEpoch() rfc46.Epoch {
+	if b.epochs == nil {
+		return rfc46.Epoch{}
+	}
+	return b.epochs[0]
+}
