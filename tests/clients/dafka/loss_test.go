@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -115,8 +116,9 @@ func (s *server) damage(content int) {
 	for _, name := range segments {
 		data, err := os.ReadFile(name)
 		must(s.t, err)
-		if at := strings.Index(string(data), fmt.Sprint(content, "\x00")); at >= 0 {
-			data[at] ^= 1
+		// The value is followed by the number of headers. The first record of a batch has its epoch in one.
+		if at := regexp.MustCompile(fmt.Sprint(content, `[\x00\x02]`)).FindIndex(data); at != nil {
+			data[at[0]] ^= 1
 			must(s.t, os.WriteFile(name, data, 0o644))
 			return
 		}
