@@ -17,8 +17,8 @@ import (
 var (
 	partitionP = rfc46.Partition{Subject: "t", Address: "P"}
 	partitionQ = rfc46.Partition{Subject: "t", Address: "Q"}
-	epochA     = rfc46.Epoch{ID: rfc46.ProducerEpochID("a")}
-	epochB     = rfc46.Epoch{ID: rfc46.ProducerEpochID("b"), Base: 2, Parent: epochA.ID}
+	epochA     = rfc46.Epoch{ID: rfc46.ProducerEpochID(0, time.Time{}, "a")}
+	epochB     = rfc46.Epoch{ID: rfc46.ProducerEpochID(epochA.ID, time.Time{}, "b"), Base: 2, Parent: epochA.ID}
 )
 
 func stretch(e rfc46.Epoch, to uint64) rfc46.Stretch {

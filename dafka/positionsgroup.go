@@ -119,37 +119,42 @@ func (g *positionsGroup) load(ctx context.Context) (progress, error) {
 	if err == nil {
 		err = g.refreshProducers(ctx)
 	}
-	commits := parseCommits(offsets)
-	if err == nil {
-		err = g.lowerStarts(ctx, commits)
-	}
 	if err != nil {
 		return progress{}, err
 	}
-	return g.restore(commits), nil
+	commits := parseCommits(offsets)
+	unchecked := g.lowerStarts(ctx, commits)
+	kept := g.restore(commits)
+	maps.DeleteFunc(kept.positions, func(of rfc46.Partition, _ position) bool { // The mesh finds these starts by their time.
+		saved, ok := g.saved[of]
+		return ok && unchecked[model.Partition{Topic: of.Subject, Index: saved.index}]
+	})
+	return kept, nil
 }
 
 // lowerStarts corrects the commits of begin. They have no epochs, so only the time of the subscription shows that their topic
-// has lost records since, and has used the offsets again.
-func (g *positionsGroup) lowerStarts(ctx context.Context, commits []commit) error {
-	starts := map[string]map[model.Partition]model.Offset{}
+// has lost records since, and has used the offsets again. It returns those that it cannot check, as while a partition has no leader.
+func (g *positionsGroup) lowerStarts(ctx context.Context, commits []commit) (unchecked map[model.Partition]bool) {
+	starts, unchecked := map[string]map[model.Partition]model.Offset{}, map[model.Partition]bool{}
 	for i := range commits {
 		c := &commits[i]
 		at := cmp.Or(c.Since[c.Topic], c.Since[""])
 		if !c.IsStart || c.next == 0 || at.IsZero() || len(g.producers[c.Topic]) == 0 {
 			continue
 		}
-		if starts[c.Topic] == nil {
+		if _, isAsked := starts[c.Topic]; !isAsked {
 			var err error
 			if starts[c.Topic], err = g.offsetsAt(ctx, at, c.Topic); err != nil {
-				return err
+				starts[c.Topic] = nil
 			}
 		}
 		if start, ok := starts[c.Topic][c.Partition]; ok {
 			c.next = min(c.next, uint64(start))
+		} else {
+			unchecked[c.Partition] = true
 		}
 	}
-	return nil
+	return unchecked
 }
 
 // restore takes note of the group's commits, and returns the progress that they stand for.
