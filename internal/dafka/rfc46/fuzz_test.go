@@ -31,10 +31,15 @@ func (c *choices) sequence() uint64 {
 	return MaxSequence - uint64(c.of(3))
 }
 
+func (c *choices) epoch(sequence uint64) Epoch {
+	ids := []EpochID{0, LeaderEpochID(1, 0), LeaderEpochID(1, 1), LeaderEpochID(2, 1), producerEpochBit | 1, producerEpochBit | 1<<32 | 1}
+	return Epoch{ID: ids[c.of(len(ids))], Base: min(c.sequence(), sequence), Parent: ids[c.of(len(ids))]}
+}
+
 // message returns an arbitrary well-formed message.
 func (c *choices) message() *Message {
 	m := &Message{
-		Kind:  []Kind{Record, DirectRecord, Fetch, Ack, Head, DirectHead, GetHeads, ConsumerHello, StoreHello, Seek, Position, GetEnd, End, Stores}[c.of(14)],
+		Kind:  []Kind{Record, DirectRecord, Fetch, Ack, Head, DirectHead, GetHeads, ConsumerHello, StoreHello, Seek, Position, GetEnd, End, Stores, GetEpoch, EpochOf}[c.of(16)],
 		Topic: c.name(), Address: c.name(), Subject: c.name(), Sequence: c.sequence(),
 		Count: []uint32{0, 1, 5, 1<<32 - 1}[c.of(4)],
 	}
@@ -46,6 +51,12 @@ func (c *choices) message() *Message {
 		m.Detail = &Detail{Store: []string{"", "S"}[c.of(2)], Start: min(c.sequence(), m.Sequence+1)}
 		m.Detail.Members = Members{{string(c.name()), string(c.name()), uint32(c.sequence())}}[:c.of(2)]
 		m.Detail.Gaps = Span(c.sequence(), c.sequence()).Within(Span(m.Detail.Start, m.Sequence+1))
+	}
+	if c.of(2) == 0 {
+		m.Epoch = c.epoch(m.Sequence)
+	}
+	if last := min(c.sequence(), m.Sequence); m.Detail != nil && c.of(2) == 0 {
+		m.Detail.Tips, m.Detail.IsPublisher = []Tip{{c.epoch(last), last}}, c.of(2) == 0
 	}
 	m.Topics = MakeTopics([]string{"", "t", "u"}[:c.of(4)]...)
 	return m
@@ -67,7 +78,7 @@ func FuzzMachines(f *testing.F) {
 		now := startTime
 		p := NewProducer(now, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 5, MaxBytes: 20, MaxRequesters: 3, MinAcks: c.of(4) - 1})
 		cons := NewConsumer(ConsumerOptions{Address: "C", Reset: Reset(c.of(3)), Siblings: c.of(2) == 0, MaxPartitions: 3, Chunk: 3})
-		w := NewWriter(now, WriterOptions{Address: "W", Reader: "R", MaxPartitions: 3, Chunk: 3})
+		w := NewWriter(now, WriterOptions{Address: "W", Reader: "R", MaxPartitions: 3, Chunk: 3, Log: lineage{Range{2, 9}, []Epoch{c.epoch(0), c.epoch(8)}}})
 		r := NewReader(ReaderOptions{Address: "R", Writer: "W", MaxRequesters: 3})
 		for len(c) > 0 {
 			m, from := c.message(), string(c.name())
@@ -76,7 +87,7 @@ func FuzzMachines(f *testing.F) {
 			w.Handle(now, m, nil, from)
 			r.Handle(m)
 			act(t, &c, &now, p, cons, w, r)
-			if len(cons.known) > 3 || len(cons.heap) > 3 || len(w.known) > 3 || len(w.heap) > 2*3 || len(r.fetches.ring) > 3 || len(r.heads) > 3 ||
+			if len(cons.known) > 3 || len(cons.heap) > 2*3 || len(w.known) > 3 || len(w.heap) > 2*3 || len(r.fetches.ring) > 3 || len(r.heads) > 3 ||
 				len(p.fetches.ring) > 3 || len(p.fetches.known) != len(p.fetches.ring) || len(r.fetches.known) != len(r.fetches.ring) {
 				t.Fatal("a limit was exceeded")
 			}
@@ -131,7 +142,11 @@ func act(t *testing.T, c *choices, now *time.Time, p *Producer, cons *Consumer, 
 }
 
 func applyEffects(c *choices, now time.Time, w *Writer, r *Reader) {
-	for _, run := range w.Drain().Runs {
+	e := w.Drain()
+	for _, s := range e.Splits {
+		w.AppendFailed(now, s.Partition)
+	}
+	for _, run := range e.Runs {
 		if c.of(5) == 0 {
 			w.AppendFailed(now, run.Partition)
 			continue

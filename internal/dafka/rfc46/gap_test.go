@@ -59,6 +59,25 @@ func TestConsumerWaitsAgainForAStoreThatHasTheRecordsAfterAGap(t *testing.T) {
 	}
 }
 
+func TestConsumerPassesNoRecordThatAStoreHasGotSinceItsResponse(t *testing.T) {
+	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
+	c.Subscribe(startTime, "t")
+	head := func(at time.Duration, store string, gaps Ranges) {
+		m := record(DirectHead, "C", "P", "t", 19)
+		m.Detail = &Detail{Store: store, Gaps: gaps, Members: Members{{ID: "A"}, {ID: "B"}}}
+		c.Handle(after(at), m, nil, "R"+store)
+	}
+	head(0, "A", Span(0, 10))
+	c.Tick(after(time.Minute))
+	head(time.Minute, "A", Span(0, 10))
+	head(time.Minute, "A", nil)
+	head(time.Minute, "B", Span(0, 10))
+	c.Tick(after(2 * time.Minute))
+	if skips := c.Drain().Skips; len(skips) > 0 {
+		t.Errorf("skips %v", skips)
+	}
+}
+
 func TestHiddenPartitionKeepsNoConsumerWaiting(t *testing.T) {
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W", IsEnd: func(Partition, uint64) bool { return false }})
 	r.SetHolding(Partition{"t", "P"}, Holding{End: 20})

@@ -31,7 +31,7 @@ func (c *Consumer) follows(now time.Time, f *trackedPartition, m *Message) bool 
 		switch {
 		case len(f.history) == 0 && t.Base < f.next && f.next <= t.Last+1: // The position came without epochs.
 			f.history = f.history.Add(t.Epoch, f.next-1)
-		case !f.history.hasMissed(t, f.next) && !f.isRepublished(m):
+		case !f.history.hasMissed(t, f.next) && !f.hasGoneBack(m):
 		case t.Last == m.Sequence && c.precedesSubscription(now, f, m.Age):
 			f.history = f.history.Add(t.Epoch, t.Last)
 			c.moveTo(now, &f.cursor, t.Last+1)
@@ -50,10 +50,13 @@ func (c *Consumer) follows(now time.Time, f *trackedPartition, m *Message) bool 
 	return true
 }
 
-// isRepublished reports whether a publisher sends a new record with a sequence number that the consumer has passed. After a restore
-// from an old backup, its epoch may be neither in the consumer's history nor after it.
-func (f *trackedPartition) isRepublished(m *Message) bool {
-	return m.Kind == Record && m.Sequence < f.next && m.Detail != nil && m.Detail.IsPublisher && len(f.history) > 0 && f.history.end(m.Epoch.ID) <= m.Sequence
+// hasGoneBack reports whether a partition's owner has come to a sequence number that the consumer has passed, with a record that
+// the consumer has not had. That needs neither a common sequence number nor the order of the epochs, which a clock that was set
+// back or an old backup of a cluster can break. A publisher's HEAD does not count, because it may name a record of an old epoch.
+func (f *trackedPartition) hasGoneBack(m *Message) bool {
+	isPublisher := m.Detail != nil && m.Detail.IsPublisher
+	isNew := m.Kind == Record && isPublisher || (m.Kind == Record || m.Kind == Head) && !m.Epoch.ID.isLeaderEpoch()
+	return isNew && m.Sequence < f.next && len(f.history) > 0 && f.history.end(m.Epoch.ID) <= m.Sequence
 }
 
 func (c *Consumer) precedesSubscription(now time.Time, f *trackedPartition, age Age) bool {

@@ -1,0 +1,157 @@
+package rfc46
+
+import (
+	"encoding/hex"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func inEpoch(m *Message, e Epoch) *Message {
+	m.Epoch = e
+	return m
+}
+
+// A node that knows no epochs reads the bytes before the epoch as a Detail with empty fields.
+func TestRecordWithAnEpochOnTheWire(t *testing.T) {
+	m := inEpoch(record(Record, "t", "P", "t", 5), Epoch{ID: 0x8000000200000003, Parent: 0x8000000100000004, Base: 5})
+	m.Age = JustNow
+	frame := Append(nil, m)
+	if want := "4d740001" + "0150" + "0174" + "0000000000000005" + "ba01" + "002800000000" + "8000000200000003" + "8000000100000004" + "05"; hex.EncodeToString(frame) != want {
+		t.Errorf("the frame is %x, want %s", frame, want)
+	}
+	var got Message
+	if allocs := testing.AllocsPerRun(10, func() { _ = got.Parse(frame) }); allocs > 0 || !cmp.Equal(&got, m) {
+		t.Errorf("%+v, with %v allocations", got, allocs)
+	}
+}
+
+func TestProducerEpochsRiseWhateverTheClockSays(t *testing.T) {
+	var parent EpochID
+	for i, now := range []time.Time{{}, time.Unix(1_800_000_000, 0), time.Unix(1_800_000_000, 0), time.Unix(0, 0), time.Unix(1<<40, 0), {}} {
+		id := ProducerEpochID(parent, now, string(rune('a'+i)))
+		if parent.isAfter(id) || id.Is(parent) || id.isLeaderEpoch() || i > 0 && i < 5 && !id.isAfter(parent) {
+			t.Errorf("%x follows %x", id, parent)
+		}
+		parent = id
+	}
+}
+
+func FuzzHistory(f *testing.F) {
+	var h History
+	for i := range uint64(2 * maxStretches) {
+		h = h.Add(Epoch{ID: LeaderEpochID(int32(i), 9), Base: 10 * i}, 10*i+9)
+	}
+	text, _ := h.MarshalText()
+	f.Add(text)
+	f.Add(text[:len(text)/2])
+	f.Fuzz(func(t *testing.T, text []byte) {
+		var h, again History
+		if h.UnmarshalText(text) != nil {
+			return
+		}
+		text, _ = h.MarshalText()
+		if err := again.UnmarshalText(text); err != nil || !slices.Equal(h, again) || len(h) > maxStretches {
+			t.Errorf("%v became %v: %v", h, again, err)
+		}
+	})
+}
+
+func TestConsumerFetchesWhatItHasMissed(t *testing.T) {
+	lost, earlier, later := LeaderEpochID(5, 1), LeaderEpochID(2, 1), LeaderEpochID(6, 1)
+	publisher := &Detail{Store: "cluster", IsPublisher: true}
+	for name, c := range map[string]struct {
+		kind     Kind
+		sequence uint64
+		epoch    Epoch
+		want     []uint64 // The start of each fetch.
+	}{
+		"its own epoch":               {Head, 109, Epoch{ID: lost, Base: 100}, nil},
+		"the next epoch":              {Head, 115, Epoch{ID: later, Base: 110, Parent: lost}, []uint64{110}},
+		"a store that lags":           {Head, 50, Epoch{ID: earlier}, nil},
+		"a shorter branch":            {Head, 106, Epoch{ID: later, Base: 105, Parent: lost}, []uint64{105}},
+		"a branch that has caught up": {Head, 115, Epoch{ID: later, Base: 110, Parent: earlier}, []uint64{109}},
+		"a branch below its history":  {Head, 50, Epoch{ID: later, Base: 40}, []uint64{40}},
+		"a repeated leader epoch":     {Head, 109, Epoch{ID: LeaderEpochID(5, 2), Base: 100}, []uint64{100}},
+		"a deleted first batch":       {Head, 109, Epoch{ID: LeaderEpochID(5, 0), Base: 105}, nil},
+		"an old backup":               {Record, 50, Epoch{ID: earlier, Base: 40}, []uint64{40}},
+	} {
+		p := Partition{"t", "P"}
+		consumer := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: 110}, Histories: map[Partition]History{p: {{lost, 100, 110}}}})
+		consumer.Subscribe(startTime, "t")
+		m := inEpoch(record(c.kind, "t", "P", "t", c.sequence), c.epoch)
+		m.Detail = publisher
+		consumer.Handle(startTime, m, nil, "R")
+		var got []uint64
+		for _, s := range consumer.Drain().Sends {
+			if s.Kind == Fetch {
+				got = append(got, s.Sequence)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: fetches from %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// lineage is a store's log of one branch, from a sequence number on.
+type lineage struct {
+	Range
+	epochs []Epoch
+}
+
+func (l lineage) EpochAt(_ Partition, sequence uint64) Epoch {
+	for _, e := range slices.Backward(l.epochs) {
+		if e.Base <= sequence && l.From <= sequence && sequence < l.To {
+			return e
+		}
+	}
+	return Epoch{}
+}
+
+func (l lineage) Holding(p Partition) Holding {
+	return Holding{Start: l.From, End: l.To, Tips: []Tip{{l.EpochAt(p, l.To-1), l.To - 1}}}
+}
+
+func TestStoreWithTheShorterBranchSplits(t *testing.T) {
+	epoch := func(order, base uint64, parent Epoch) Epoch {
+		return Epoch{ID: producerEpochBit | EpochID(order)<<32 | 1, Base: base, Parent: parent.ID}
+	}
+	root := epoch(1, 0, Epoch{})
+	a1, b1 := epoch(2, 20, root), epoch(4, 10, root)
+	a2, b2 := epoch(3, 25, a1), epoch(5, 28, b1)
+	a, b, p := []Epoch{root, a1, a2}, []Epoch{root, b1, b2}, Partition{"t", "P"}
+	for name, c := range map[string]struct {
+		own, other lineage
+		want       []Split
+	}{
+		"the same branch":           {lineage{Range{0, 22}, a}, lineage{Range{0, 30}, a}, nil},
+		"the longer branch":         {lineage{Range{0, 31}, a}, lineage{Range{0, 30}, b}, nil},
+		"the shorter branch":        {lineage{Range{0, 30}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 30}, a2.ID, false}}},
+		"a tie":                     {lineage{Range{0, 30}, b}, lineage{Range{0, 30}, a}, []Split{{p, Range{10, 30}, b2.ID, false}}},
+		"the other lacks the fork":  {lineage{Range{0, 30}, a}, lineage{Range{28, 31}, b}, []Split{{p, Range{27, 30}, a2.ID, true}}},
+		"no common record":          {lineage{Range{0, 15}, b}, lineage{Range{26, 30}, a}, []Split{{p, Range{10, 15}, b1.ID, false}}},
+		"records that have expired": {lineage{Range{0, 15}, a}, lineage{Range{26, 30}, a}, nil},
+	} {
+		w := NewWriter(startTime, WriterOptions{Address: "A", Log: c.own})
+		w.Stored(startTime, p, c.own.Holding(p))
+		head := record(DirectHead, "A", "P", "t", c.other.To-1)
+		head.Detail = new(c.other.Holding(p)).detail("B", nil)
+		var got []Split
+		for {
+			w.Handle(startTime, head, nil, "R")
+			e := w.Drain()
+			got = append(got, e.Splits...)
+			at := slices.IndexFunc(e.Sends, func(s Send) bool { return s.Kind == GetEpoch })
+			if at < 0 {
+				break
+			}
+			head.Kind, head.Detail.Tips = EpochOf, []Tip{{c.other.EpochAt(p, e.Sends[at].Sequence), e.Sends[at].Sequence}}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+}
