@@ -67,6 +67,17 @@ type dropped struct {
 	epoch EpochID
 }
 
+// AnnounceBranch publishes a head if the store has records of a branch. No producer does that, so other stores would not copy the
+// branch before their next head request.
+func (w *Writer) AnnounceBranch(now time.Time, of Partition, h Holding) {
+	if origin, first := of.Origin(); origin != of && h.End > max(first, h.Start) {
+		w.sends = append(w.sends, Send{Message: Message{
+			Kind: Head, Topic: []byte(of.Subject), Address: []byte(of.Address), Subject: []byte(of.Subject), Sequence: h.End - 1,
+			Age: AgeOf(h.Time, now), Detail: h.detail(w.opts.Store, nil),
+		}})
+	}
+}
+
 // fits reports whether the record at a cursor agrees with its neighbors. Otherwise the writer asks which branch is longer.
 func (w *Writer) fits(now time.Time, p *writerPartition, c *cursor, e Epoch) bool {
 	before := c.tip.Epoch

@@ -369,6 +369,7 @@ func (w *Writer) Stored(now time.Time, of Partition, h Holding) {
 	p := w.known[of]
 	if p == nil {
 		p = w.add(of)
+		w.AnnounceBranch(now, of, h)
 	} else if h.End > p.held.End || h.Gaps.Count() < p.held.Gaps.Count() {
 		w.queueAck(p)
 		w.endProbing(now, p)
