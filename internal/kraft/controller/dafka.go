@@ -87,17 +87,32 @@ func (r Rules) dafkaTopic(image *metadata.Image, d *DafkaTopic, remaining int) (
 			all = d.assign(all, p)
 		}
 	}
+	records, err = r.listDafkaProducers(image, d.Name, has, all, remaining)
+	return records, len(all) - len(has), err
+}
+
+// ReplaceDafkaProducers replaces an existing topic's list of producers with one that is no shorter, and adds the partitions for
+// it. limit is that of [Rules.DafkaProducers].
+func (r Rules) ReplaceDafkaProducers(image *metadata.Image, topic string, entries []string, limit int) ([]metadata.Record, error) {
+	has := config.ProducersOf(image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic}))
+	return r.listDafkaProducers(image, topic, has, entries, limit-dafkaPartitions(image))
+}
+
+// listDafkaProducers changes a topic's list of producers from has to all, if that takes at most remaining partitions.
+func (r Rules) listDafkaProducers(image *metadata.Image, name string, has, all []string, remaining int) ([]metadata.Record, error) {
 	value := strings.Join(all, ",")
-	switch more = len(all) - len(has); {
-	case more > remaining:
-		return nil, 0, reject(ErrPolicy, "Dafka producers have reached the limit of dafka.max.partitions.")
+	switch {
+	case len(all)-len(has) > remaining:
+		return nil, reject(ErrPolicy, "Dafka producers have reached the limit of dafka.max.partitions.")
 	case len(value) > maxValueLength:
-		return nil, 0, reject(ErrPolicy, "The topic '%s' has reached the maximum number of Dafka producers.", d.Name)
+		return nil, reject(ErrPolicy, "The topic '%s' has reached the maximum number of Dafka producers.", name)
 	}
-	if records, err = r.dafkaPartitionsUpTo(image, t, d.Name, len(all)); err == nil && !slices.Equal(all, has) {
+	records, err := r.dafkaPartitionsUpTo(image, image.Topic(name), name, len(all))
+	if err == nil && !slices.Equal(all, has) {
+		resource := metadata.Resource{Type: metadata.ResourceTopic, Name: name}
 		records = append(records, metadata.Record{Message: metadata.ConfigRecord(resource, config.DafkaProducers, &value)})
 	}
-	return records, more, err
+	return records, err
 }
 
 // assign adds a producer to a list, unless that is up to the leader of a vacant partition.

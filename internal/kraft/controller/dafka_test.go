@@ -172,3 +172,26 @@ func TestDafkaProducersTakeUnwrittenTopic(t *testing.T) {
 	f(map[int]model.Offset{0: 5, 1: 0}, "-,A,?", 3)
 	f(map[int]model.Offset{2: 0}, "-,A,B,C", 4)
 }
+
+// A new list of producers and its partitions are one change, to which the limits apply.
+func TestReplacedDafkaProducersGetPartitions(t *testing.T) {
+	c := newCluster(t, 1)
+	if err := c.addProducers(9, "letters", "A", "B"); err != nil {
+		t.Fatal(err)
+	}
+	replace := func(limit int, entries ...string) error {
+		records, err := c.rules.ReplaceDafkaProducers(c.tracker.Image(), "letters", entries, limit)
+		c.apply(records)
+		return err
+	}
+	for _, err := range []error{replace(2, "<A~1~x", "B", "A"), replace(9, strings.Repeat("A", maxValueLength), "B", "A")} {
+		if !errors.Is(err, ErrPolicy) {
+			t.Errorf("beyond a limit: %v", err)
+		}
+	}
+	c.expectProducers("letters", "A,B", 2)
+	if err := replace(3, "<A~1~x", "B", "A"); err != nil {
+		t.Error(err)
+	}
+	c.expectProducers("letters", "<A~1~x,B,A", 3)
+}
