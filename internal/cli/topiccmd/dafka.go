@@ -10,13 +10,14 @@ import (
 const dafkaProducersKey = config.DafkaProducers
 
 // dafkaProducers returns a function that maps a partition to a Dafka address. That is the producer that writes the
-// partition, or the address under which the partition is published, or "" if there is neither.
+// partition, the branch that a retired partition has, or the address under which the partition is published. Otherwise it is "".
 func dafkaProducers(topic model.TopicID, configs map[string]string) func(partition int32) string {
 	producers := config.ProducersOf(configs)
 	return func(partition int32) string {
 		switch {
 		case int(partition) < len(producers):
-			return producers[partition]
+			p, _ := rfc46.ParseEntry("", producers[partition])
+			return p.Address
 		case len(producers) == 0 && configs["dafka.publish"] == "true":
 			return rfc46.PublishedAddress(topic, partition)
 		}

@@ -9,10 +9,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -41,15 +41,17 @@ var (
 // decided. Dropping their first records and fetching them later is unsafe, because producers built on the C
 // implementation answer fetches with the wrong contents.
 type admission struct {
-	bridge   *Bridge
-	requests chan admissionRequest
-	done     chan struct{} // Closed when run returns.
+	bridge    *Bridge
+	requests  chan admissionRequest
+	hasSplits wake.Signal
+	done      chan struct{} // Closed when run returns.
 
 	mu struct {
 		sync.Mutex
-		rejected  map[rfc46.Partition]time.Time // Expiry of each rejection.
-		undecided map[rfc46.Partition]time.Time // When each admission may be tried again.
-		loggedAt  time.Time                     // Time of the last log message.
+		rejected  map[rfc46.Partition]time.Time  // Expiry of each rejection.
+		undecided map[rfc46.Partition]time.Time  // When each admission may be tried again.
+		splits    map[*meshPartition]rfc46.Split // The partitions to retire.
+		loggedAt  time.Time                      // Time of the last log message.
 	}
 }
 
@@ -60,9 +62,10 @@ type admissionRequest struct {
 }
 
 func newAdmission(b *Bridge) *admission {
-	a := &admission{bridge: b, requests: make(chan admissionRequest), done: make(chan struct{})}
+	a := &admission{bridge: b, requests: make(chan admissionRequest), hasSplits: wake.NewSignal(), done: make(chan struct{})}
 	a.mu.rejected = map[rfc46.Partition]time.Time{}
 	a.mu.undecided = map[rfc46.Partition]time.Time{}
+	a.mu.splits = map[*meshPartition]rfc46.Split{}
 	return a
 }
 
@@ -93,7 +96,7 @@ func (a *admission) wait(newProducers []rfc46.Partition) {
 	<-q.done
 }
 
-// run serves admission requests until ctx ends.
+// run serves admission requests and splits until ctx ends.
 func (a *admission) run(ctx context.Context) {
 	defer close(a.done)
 	for {
@@ -103,6 +106,8 @@ func (a *admission) run(ctx context.Context) {
 		case q := <-a.requests:
 			a.admit(ctx, q.newProducers)
 			close(q.done)
+		case <-a.hasSplits:
+			a.retire(ctx)
 		}
 	}
 }
@@ -127,7 +132,7 @@ func (a *admission) admit(ctx context.Context, producers []rfc46.Partition) {
 
 func (a *admission) unassigned(producers []rfc46.Partition) []rfc46.Partition {
 	t := a.bridge.currentTable()
-	return slices.DeleteFunc(slices.Clone(producers), func(p rfc46.Partition) bool { return t.byPartition[p] != nil || a.isRejected(p) })
+	return slices.DeleteFunc(slices.Clone(producers), func(p rfc46.Partition) bool { return t.byPartition[p] != nil || t.isOwnBranch(p) || a.isRejected(p) })
 }
 
 // propose sends one request to the controller, and waits until the table has the result.
@@ -136,7 +141,7 @@ func (a *admission) propose(ctx context.Context, producers []rfc46.Partition) er
 	if len(topics) == 0 {
 		return undescribed
 	}
-	reply, err := requestAssignment(ctx, a.bridge.opts.ToController, assignmentRequest{topics, a.bridge.opts.MaxPartitions})
+	reply, err := requestAssignment(ctx, a.bridge.opts.ToController, assignmentRequest{Topics: topics, MaxPartitions: a.bridge.opts.MaxPartitions})
 	if err != nil {
 		return err
 	}
@@ -171,6 +176,8 @@ func (a *admission) check(image *metadata.Image, p rfc46.Partition) error {
 	switch allows := a.bridge.opts.Allows; {
 	case !utf8.ValidString(p.Subject) || !utf8.ValidString(p.Address): // JSON would change them.
 		return controller.ErrInvalidName
+	case looksRetired(p.Address):
+		return errLooksRetired
 	case !allows(image, acl.Write, p.Subject):
 		return errMayNotWrite
 	case image.Topic(p.Subject) == nil && !allows(image, acl.Create, p.Subject):
@@ -186,7 +193,7 @@ func (a *admission) describe(ctx context.Context, image *metadata.Image, d *cont
 		return nil
 	}
 	d.ID, d.Ends = t.ID, map[int]model.Offset{}
-	producers := config.ProducersOf(image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: d.Name}))
+	producers := entriesOf(image, d.Name)
 	if len(producers) == 0 {
 		d.IsUnwritten, err = o.IsUnwritten(ctx, d.Name)
 	}

@@ -6,19 +6,16 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/runbatch"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
-const (
-	// batchBytes and batchRecords limit the size of a batch. A single record larger than batchBytes gets a batch of its
-	// own.
-	batchBytes   = 128 << 10
-	batchRecords = 1 << 14
-	// maxRetainedBuffer is the largest buffer retained between batches.
-	maxRetainedBuffer = 1 << 20
-)
+// maxRetainedBuffer is the largest buffer retained between batches.
+const maxRetainedBuffer = 1 << 20
+
+var errOtherBranch = errors.New("the partition has other records with the same sequence numbers")
 
 // appender appends runs to partitions. One goroutine uses it.
 type appender struct {
@@ -55,17 +52,21 @@ func (k *appender) append(p *meshPartition, r *rfc46.Run) error {
 	if has := end - next; has > 0 {
 		n := min(int(has), len(rest))
 		next, rest = next+model.Offset(n), rest[n:]
+		if err := p.checkEpoch(uint64(next-1), r.Epoch); err != nil {
+			return err
+		}
 	}
 	arrived := cmp.Or(r.Time, time.Now()).Add(k.bridge.clockOffset()).UnixMilli()
 	for len(rest) > 0 {
-		n := batchLength(rest)
-		b, err := k.batch(next, arrived, rest[:n])
+		n := runbatch.Length(rest)
+		b, err := k.batch(next, arrived, r.Epoch, rest[:n])
 		if err == nil {
 			_, err = p.replica.AppendNumbered(p.epoch, b, k.bridge.opts.Now())
 		}
 		if err != nil {
 			return err
 		}
+		p.epochs.note(rfc46.Range{From: uint64(next), To: uint64(next) + uint64(n)}, r.Epoch)
 		if end < next && next == model.Offset(r.First) {
 			p.noteGap(uint64(end), r.First)
 		}
@@ -73,6 +74,18 @@ func (k *appender) append(p *meshPartition, r *rfc46.Run) error {
 		next, rest = next+model.Offset(n), rest[n:]
 	}
 	return nil
+}
+
+// checkEpoch returns an error if the log's record at a sequence number is not of an epoch. If it is, the earlier records agree too.
+func (p *meshPartition) checkEpoch(sequence uint64, e rfc46.Epoch) error {
+	if e.ID == 0 {
+		return nil
+	}
+	has, err := p.findEpoch(sequence)
+	if has.ID.Contradicts(e.ID) {
+		return errOtherBranch
+	}
+	return err
 }
 
 func (k *appender) count(contents [][]byte) {
@@ -84,29 +97,9 @@ func (k *appender) count(contents [][]byte) {
 	k.bridge.bytes.Add(uint64(bytes))
 }
 
-// batchLength returns how many of contents go into the next batch.
-func batchLength(contents [][]byte) int {
-	size := 0
-	for i, c := range contents {
-		if size += len(c); i > 0 && (size > batchBytes || i == batchRecords) {
-			return i
-		}
-	}
-	return len(contents)
-}
-
 // batch builds a record batch, which is valid until the next call.
-func (k *appender) batch(base model.Offset, timestamp int64, contents [][]byte) (record.Batch, error) {
-	k.builder.Reset(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
-	for _, c := range contents {
-		if c == nil {
-			c = []byte{} // A null value would be a tombstone.
-		}
-		if err := k.builder.Add(record.Record{Timestamp: timestamp, Value: c}); err != nil {
-			return nil, err
-		}
-	}
-	buf, b, err := k.builder.Build(k.buf[:0])
+func (k *appender) batch(base model.Offset, timestamp int64, e rfc46.Epoch, contents [][]byte) (record.Batch, error) {
+	buf, b, err := runbatch.Append(k.buf[:0], k.builder, base, timestamp, e, contents)
 	if k.buf = buf; cap(buf) > maxRetainedBuffer {
 		k.buf, k.builder = nil, record.NewBuilder(record.BuilderOptions{})
 	}

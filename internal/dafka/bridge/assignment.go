@@ -15,6 +15,7 @@ import (
 // assignmentRequest asks the active controller for partitions. Every bridge of a cluster may send the same one.
 type assignmentRequest struct {
 	Topics        []controller.DafkaTopic
+	Retirements   []retirement `json:",omitempty"`
 	MaxPartitions int
 }
 
@@ -57,14 +58,23 @@ func (s Assigner) Serve(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, r := range q.Retirements {
+		more, err := s.retire(ctx, r, q.MaxPartitions)
+		if rejected = append(rejected, more...); err != nil {
+			return nil, err
+		}
+	}
 	return json.Marshal(assignmentReply{s.Image().End(), rejected})
 }
 
 // assign retries the producers of a rejected topic one by one, so that a bad one does not get the others rejected.
 func (s Assigner) assign(ctx context.Context, topics []controller.DafkaTopic, limit int) (rejected []rejection, err error) {
+	if len(topics) == 0 {
+		return nil, nil
+	}
 	var errs []error
 	err = s.Propose(ctx, func(image *metadata.Image) (records []metadata.Record, _ error) {
-		records, errs = s.Rules.DafkaProducers(image, topics, limit)
+		records, errs = s.Rules.DafkaProducers(image, withoutRetired(image, topics), limit)
 		return records, nil
 	})
 	if err != nil {
@@ -85,4 +95,32 @@ func (s Assigner) assign(ctx context.Context, topics []controller.DafkaTopic, li
 		}
 	}
 	return rejected, nil
+}
+
+// withoutRetired removes the addresses that belong to retired partitions, or look like their entries. The requester may have an
+// older image, or be of a release that retires none.
+func withoutRetired(image *metadata.Image, topics []controller.DafkaTopic) []controller.DafkaTopic {
+	topics = slices.Clone(topics)
+	for i, t := range topics {
+		topics[i].Producers = slices.DeleteFunc(slices.Clone(t.Producers), func(address string) bool {
+			return looksRetired(address) || isRetiredBranch(image, rfc46.Partition{Subject: t.Name, Address: address})
+		})
+	}
+	return topics
+}
+
+// retire carries out a retirement in one metadata change.
+func (s Assigner) retire(ctx context.Context, r retirement, limit int) (rejected []rejection, err error) {
+	err = s.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
+		entries, isDue := r.apply(image)
+		if rejected = nil; !isDue {
+			return nil, nil
+		}
+		records, err := s.Rules.ReplaceDafkaProducers(image, r.Subject, entries, limit)
+		if err != nil {
+			records, rejected = nil, []rejection{{r.Partition, err.Error()}}
+		}
+		return records, nil
+	})
+	return rejected, err
 }

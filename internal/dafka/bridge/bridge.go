@@ -232,7 +232,7 @@ func (b *Bridge) Endpoints() []string {
 // Stats returns the counters.
 func (b *Bridge) Stats() Stats {
 	return Stats{
-		b.writer.node.Stats(), b.reader.Node.Stats(), len(b.currentTable().parts), b.records.Load(), b.bytes.Load(),
+		b.writer.node.Stats(), b.reader.Node.Stats(), len(b.currentTable().byPartition), b.records.Load(), b.bytes.Load(),
 		b.rejected.Load(), b.reader.Served.Load(), b.published.Load(), b.writer.lag(),
 	}
 }

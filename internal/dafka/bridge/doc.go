@@ -27,6 +27,15 @@
 // gapless sequences, so offsets that a Kafka consumer would not see (transaction markers, aborted records and
 // compacted records) are sent as empty records. Only records below the last stable offset are published.
 //
+// # Branches
+//
+// If sequence numbers are used twice, epochs tell the records apart ([rfc46.Epoch]). A stored batch has its epoch in a header of
+// its first record. The epochs of a published partition are its leader epochs.
+//
+// A store truncates the branch that it gives up. Kafka consumers may have read that branch, so the bridge retires the partition
+// instead, and the producer continues in a new one at the offset where the branches part. The retired partition serves the
+// records before that offset under the producer's address, and the others under an address of their own.
+//
 // # Clusters
 //
 // Every broker joins the mesh, and stores, serves and publishes the partitions that it leads. A single node is the case

@@ -3,6 +3,7 @@ package bridge
 import (
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -16,8 +17,12 @@ const readBytes = 512 << 10
 // logReader reads partitions in the form that is sent to the mesh. It is not safe for concurrent use.
 type logReader struct {
 	buf       []byte
-	timestamp int64 // The greatest timestamp of the batch that was read last.
+	timestamp int64       // The greatest timestamp of the batch that was read last.
+	epoch     rfc46.Epoch // The epoch of that batch.
 }
+
+// epochAt returns the epoch of the record that is being passed to the callback of read.
+func (s *logReader) epochAt(sequence uint64) rfc46.Epoch { return epochFrom(s.epoch, sequence) }
 
 // logRead is the state of one log read.
 type logRead struct {
@@ -86,7 +91,7 @@ func (g *logRead) batches(rest []byte) (err error) {
 		if err != nil {
 			return err
 		}
-		g.reader.timestamp = b.MaxTimestamp()
+		g.reader.timestamp, g.reader.epoch = b.MaxTimestamp(), g.partition.epochOf(b)
 		if more = !g.visible(b); !more {
 			more, err = g.records(b)
 		}

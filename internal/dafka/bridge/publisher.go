@@ -18,6 +18,7 @@ type publisher struct {
 	bridge    *Bridge
 	wake      wake.Signal
 	origin    *rfc46.Detail // It keeps the cluster's other nodes from taking a published partition for a new producer.
+	confirmed *rfc46.Detail // The same with IsPublisher.
 	logReader logReader
 	sends     []rfc46.Send
 
@@ -38,7 +39,19 @@ type feed struct {
 }
 
 func newPublisher(b *Bridge) *publisher {
-	return &publisher{bridge: b, origin: &rfc46.Detail{Store: b.opts.ClusterID}, wake: wake.NewSignal(), feeds: map[*meshPartition]*feed{}}
+	return &publisher{
+		bridge: b, wake: wake.NewSignal(), feeds: map[*meshPartition]*feed{},
+		origin: &rfc46.Detail{Store: b.opts.ClusterID}, confirmed: &rfc46.Detail{Store: b.opts.ClusterID, IsPublisher: true},
+	}
+}
+
+// detail describes this node in records and heads. A node without a controller may have been deposed, so it must not make stores
+// truncate what its successor has published.
+func (l *publisher) detail() *rfc46.Detail {
+	if l.bridge.opts.HasController() {
+		return l.confirmed
+	}
+	return l.origin
 }
 
 // applyTable applies a new table. Publishing of a new partition starts at its current end. Consumers learn of the
@@ -177,11 +190,14 @@ func (l *publisher) awaitLocked(f *feed, seen partition.State) bool {
 }
 
 func (l *publisher) publishRecords(f *feed, end uint64) {
-	p := f.part
+	p, detail := f.part, l.detail()
 	l.sends = l.sends[:0]
 	_, err := l.logReader.read(p, f.next, end, func(sequence uint64, content []byte) bool {
 		l.sends = append(l.sends, rfc46.Send{
-			Message: rfc46.Message{Kind: rfc46.Record, Topic: p.subject, Address: p.address, Subject: p.subject, Sequence: sequence, Age: rfc46.JustNow, Detail: l.origin},
+			Message: rfc46.Message{
+				Kind: rfc46.Record, Topic: p.subject, Address: p.address, Subject: p.subject, Sequence: sequence,
+				Age: rfc46.JustNow, Epoch: l.logReader.epochAt(sequence), Detail: detail,
+			},
 			Content: content,
 		})
 		return true
@@ -211,11 +227,12 @@ func (l *publisher) publishHeads() {
 	}
 	l.mu.Unlock()
 	l.sends = l.sends[:0]
+	detail := l.detail()
 	for _, f := range feeds {
 		if p := f.part; f.next > 0 {
 			l.sends = append(l.sends, rfc46.Send{Message: rfc46.Message{
 				Kind: rfc46.Head, Topic: p.subject, Address: p.address, Subject: p.subject, Sequence: f.next - 1,
-				Age: rfc46.AgeOf(p.timeOf(f.next-1), time.Now()), Detail: l.origin,
+				Age: rfc46.AgeOf(p.timeOf(f.next-1), time.Now()), Epoch: p.epochAt(f.next - 1), Detail: detail,
 			}})
 		}
 		if len(l.sends) == headsAtATime {

@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
@@ -42,61 +43,67 @@ func (r *reader) isEndLocked(of rfc46.Partition, end uint64) bool {
 func (r *reader) applyTable(t *table) {
 	r.Lock()
 	was := r.table
-	for _, p := range was.ledButNotIn(t) {
+	gone := was.ledButNotIn(t)
+	for _, p := range gone {
 		r.Machine.SetHolding(p.Partition, rfc46.Holding{})
 	}
 	r.table = t
 	r.Unlock()
-	for _, p := range t.ledButNotIn(was) {
+	for _, p := range slices.Concat(gone, t.ledButNotIn(was)) { // This node may still lead another partition with the address.
 		r.updateHolding(p)
 	}
 }
 
-func (r *reader) updateHolding(p *meshPartition) {
+// updateHolding updates what this node announces under a partition's address.
+func (r *reader) updateHolding(changed *meshPartition) {
+	hasController := changed.published && r.bridge.opts.HasController()
 	r.Lock()
 	defer r.Unlock()
-	if p.replica != nil && r.table.has(p) && (p.mayRead || p.isStored()) {
-		if r.Machine.SetHolding(p.Partition, p.holding()); !p.mayRead {
+	if p := r.table.byPartition[changed.Partition]; p != nil && (p.mayRead || p.isStored()) {
+		h := r.table.holding(p)
+		h.IsPublisher = p.published && hasController
+		if r.Machine.SetHolding(p.Partition, h); !p.mayRead {
 			r.Machine.Hide(p.Partition)
 		}
 	}
 }
 
-// led returns a partition if this node leads it, and otherwise nil.
-func (r *reader) led(of rfc46.Partition) *meshPartition {
+// led returns the partition that is responsible for a record if this node leads it, and otherwise nil.
+func (r *reader) led(of rfc46.Partition, sequence uint64) *meshPartition {
 	r.Lock()
 	defer r.Unlock()
-	if p := r.table.byPartition[of]; p != nil && p.replica != nil {
+	if p := r.table.at(of, sequence); p != nil && p.replica != nil {
 		return p
 	}
 	return nil
 }
 
-// Respond implements [mesh.Source].
+// Respond implements [mesh.Source]. It says nothing of the records that another node serves.
 func (r *reader) Respond(a *mesh.Response) {
-	p, first, now := r.led(a.Read.Partition), a.Read.First, time.Now()
+	first, now := a.Read.First, time.Now()
+	p := r.led(a.Read.Partition, first)
 	if p == nil || !p.mayRead {
 		return
 	}
 	clusterNow := now.Add(r.bridge.clockOffset())
-	gap, err := r.logReader.read(p, first, first+uint64(a.Read.Count), func(sequence uint64, content []byte) bool {
+	gap, err := r.logReader.read(p, first, p.limited(first+uint64(a.Read.Count)), func(sequence uint64, content []byte) bool {
 		if p.published {
-			return a.Add(content, rfc46.AgeOf(p.timeOf(sequence), now), rfc46.Epoch{})
+			return a.Add(content, rfc46.AgeOf(p.timeOf(sequence), now), r.logReader.epochAt(sequence))
 		}
-		return a.Add(content, a.AgeOf(r.logReader.timestamp, clusterNow), rfc46.Epoch{})
+		return a.Add(content, a.AgeOf(r.logReader.timestamp, clusterNow), r.logReader.epochAt(sequence))
 	})
 	a.Flush()
-	if a.IsEmpty() {
-		a.Gap = gap
+	if a.IsEmpty() && a.Gap == 0 {
+		a.Gap = p.limited(gap)
 	}
 	if a.StartAdvanced = errors.Is(err, partition.ErrOutOfRange); a.StartAdvanced || gap > 0 {
 		r.updateHolding(p)
 	}
 }
 
-// Locate implements [mesh.Source].
+// Locate implements [mesh.Source]. A prefix does not respond, because later records may be old enough too.
 func (r *reader) Locate(of rfc46.Partition, before time.Time) (rfc46.Mark, bool) {
-	p := r.led(of)
+	p := r.led(of, rfc46.MaxSequence)
 	if p == nil {
 		return rfc46.Mark{}, false
 	}
@@ -120,7 +127,12 @@ func (r *reader) Locate(of rfc46.Partition, before time.Time) (rfc46.Mark, bool)
 }
 
 // EpochAt implements [mesh.Source].
-func (r *reader) EpochAt(rfc46.Partition, uint64) rfc46.Epoch { return rfc46.Epoch{} }
+func (r *reader) EpochAt(of rfc46.Partition, sequence uint64) rfc46.Epoch {
+	if p := r.led(of, sequence); p != nil {
+		return p.epochAt(sequence)
+	}
+	return rfc46.Epoch{}
+}
 
 // Unverified implements [mesh.Source]. A topic may have gaps where the bridge has skipped records, and only a read finds them.
 func (r *reader) Unverified() bool { return true }

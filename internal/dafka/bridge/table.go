@@ -3,6 +3,7 @@ package bridge
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
@@ -11,6 +12,15 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
+)
+
+// role is what a Kafka partition has of a mesh partition.
+type role int8
+
+const (
+	current role = iota // It takes the new records.
+	prefix              // It is retired, and has records before those of the current one.
+	branch              // It is retired, and the mesh partition is its branch.
 )
 
 // mapping is what a metadata image says of a mesh partition.
@@ -22,6 +32,10 @@ type mapping struct {
 	// producer writes it.
 	published         bool
 	mayRead, mayWrite bool // What the ACLs allow the mesh.
+
+	role role
+	// first and limit bound the offsets that the Kafka partition has under this address. Only a prefix has a limit.
+	first, limit uint64
 
 	isLed   bool                 // This node is the leader.
 	replica *partition.Partition // Nil unless this node is the leader and its replica is available.
@@ -36,10 +50,18 @@ type meshPartition struct {
 	mu       sync.Mutex
 	timeline rfc46.Timeline // When this leader published the records. Kafka producers may set any timestamp.
 	gaps     rfc46.Ranges   // The skipped records that this leader has come across.
+
+	epochs       epochCache
+	leaderEpochs leaderEpochs
+	// deletedBefore is the highest start that the cluster's other nodes have announced under the address.
+	deletedBefore atomic.Uint64
 }
 
 // isStored reports whether this node stores the partition's records.
-func (p *meshPartition) isStored() bool { return p.replica != nil && !p.published && p.mayWrite }
+func (p *meshPartition) isStored() bool { return p.replica != nil && p.takesRecords() && p.mayWrite }
+
+// takesRecords reports whether the partition is where a Dafka producer's new records go.
+func (p *meshPartition) takesRecords() bool { return !p.published && p.role == current }
 
 // isOutdated reports whether the replica may have changed without a new image.
 func (p *meshPartition) isOutdated() bool {
@@ -91,27 +113,17 @@ func (p *meshPartition) isolation() partition.Isolation {
 	return partition.ReadUncommitted
 }
 
-// holding returns the records that the mesh can read, which are none unless this node leads.
-func (p *meshPartition) holding() rfc46.Holding {
-	s, err := p.replica.State(p.epoch)
-	if err != nil {
-		return rfc46.Holding{}
-	}
-	end := uint64(s.Readable(p.isolation()))
-	start := min(uint64(s.Start), end)
-	return rfc46.Holding{Start: start, End: end, Gaps: p.gapsWithin(start, end), Time: p.timeOf(end - 1)}
-}
-
 // table is the immutable set of the cluster's mesh partitions.
 type table struct {
 	image       *metadata.Image
 	parts       []*meshPartition
-	byPartition map[rfc46.Partition]*meshPartition
+	byPartition map[rfc46.Partition]*meshPartition   // It has no prefixes.
+	prefixes    map[rfc46.Partition][]*meshPartition // In the order of their offsets.
 }
 
 // next builds the table for an image. Partitions whose mappings have not changed are shared with t.
 func (t *table) next(image *metadata.Image, o *Options) *table {
-	n := &table{image: image, byPartition: map[rfc46.Partition]*meshPartition{}}
+	n := &table{image: image, byPartition: map[rfc46.Partition]*meshPartition{}, prefixes: map[rfc46.Partition][]*meshPartition{}}
 	controller.DafkaTopics(image, func(topic *metadata.Topic, producers []string) {
 		m := mapping{topic: topic.ID, published: len(producers) == 0}
 		m.Subject, m.mayRead, m.mayWrite = topic.Name, o.Allows(image, acl.Read, topic.Name), o.Allows(image, acl.Write, topic.Name)
@@ -119,15 +131,41 @@ func (t *table) next(image *metadata.Image, o *Options) *table {
 			switch m.index, m.isLed = int32(i), p.Leader == o.Self; {
 			case m.published:
 				m.Address = rfc46.PublishedAddress(topic.ID, m.index)
+				n.add(m.withReplica(o), t)
 			case i < len(producers) && controller.IsDafkaProducer(producers[i]):
-				m.Address = producers[i]
-			default:
-				continue
+				n.addEntry(m.withReplica(o), producers[i], t)
 			}
-			n.add(m.withReplica(o), t)
 		}
 	})
 	return n
+}
+
+// addEntry adds what an entry in a list of producers stands for. A retired partition may be both a branch and a prefix.
+func (t *table) addEntry(m mapping, entry string, was *table) {
+	p, isRetired := rfc46.ParseEntry(m.Subject, entry)
+	if !isRetired {
+		m.Partition, m.first = p, t.firstAfterPrefixes(p)
+		t.add(m, was)
+		return
+	}
+	origin, from := p.Origin()
+	if first := t.firstAfterPrefixes(origin); first < from {
+		common := m
+		common.Partition, common.role, common.first, common.limit = origin, prefix, first, from
+		t.add(common, was)
+	}
+	if !isLostAtSource(p) {
+		m.Partition, m.role, m.first = p, branch, from
+		t.add(m, was)
+	}
+}
+
+func (t *table) firstAfterPrefixes(of rfc46.Partition) uint64 {
+	if all := t.prefixes[of]; len(all) > 0 {
+		return all[len(all)-1].limit
+	}
+	_, first := of.Origin()
+	return first
 }
 
 func (m mapping) withReplica(o *Options) mapping {
@@ -142,14 +180,28 @@ func (m mapping) withReplica(o *Options) mapping {
 }
 
 func (t *table) add(m mapping, was *table) {
-	p := was.byPartition[m.Partition]
+	p := was.at(m.Partition, m.first)
 	if p == nil || p.mapping != m {
 		p = &meshPartition{mapping: m, subject: []byte(m.Subject), address: []byte(m.Address)}
 	}
-	t.parts, t.byPartition[m.Partition] = append(t.parts, p), p
+	if t.parts = append(t.parts, p); m.role == prefix {
+		t.prefixes[m.Partition] = append(t.prefixes[m.Partition], p)
+	} else {
+		t.byPartition[m.Partition] = p
+	}
 }
 
-func (t *table) has(p *meshPartition) bool { return t.byPartition[p.Partition] == p }
+// at returns the partition that is responsible for a record, or nil.
+func (t *table) at(of rfc46.Partition, sequence uint64) *meshPartition {
+	for _, p := range t.prefixes[of] {
+		if sequence < p.limit {
+			return p
+		}
+	}
+	return t.byPartition[of]
+}
+
+func (t *table) has(p *meshPartition) bool { return t.at(p.Partition, p.first) == p }
 
 // ledButNotIn returns the partitions with a local replica that are in t, and gone or changed in other.
 func (t *table) ledButNotIn(other *table) []*meshPartition {

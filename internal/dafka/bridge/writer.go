@@ -35,6 +35,8 @@ type writer struct {
 	machine *rfc46.Writer
 	last    *meshPartition // Partition of the last message.
 	backlog *mesh.Backlog
+	// remapped are the partitions whose mappings have changed since the last drain.
+	remapped map[rfc46.Partition]bool
 
 	wake wake.Signal
 
@@ -51,15 +53,37 @@ type writer struct {
 }
 
 func newWriter(b *Bridge, address, reader string) *writer {
-	w := &writer{bridge: b, table: &table{}, wake: wake.NewSignal(), appender: newAppender(b)}
+	w := &writer{bridge: b, table: &table{}, remapped: map[rfc46.Partition]bool{}, wake: wake.NewSignal(), appender: newAppender(b)}
 	w.opts = rfc46.WriterOptions{
 		Address: address, Reader: reader, Store: b.opts.ClusterID, SkipTimeout: skipTimeout, GapTimeout: cmp.Or(b.opts.Config.GapTimeout, rfc46.Forever),
-		Location: b.opts.Members.Location(), Members: b.opts.Members.Load(), AppendsOnly: true,
+		Location: b.opts.Members.Location(), Members: b.opts.Members.Load(), AppendsOnly: true, Log: writerLog{w},
 	}
 	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
 	w.machine = rfc46.NewWriter(time.Now(), w.opts)
 	w.due.parts = map[*meshPartition]bool{}
 	return w
+}
+
+// writerLog is the [rfc46.Log] of the state machine, which calls it under the writer's lock. It has no prefixes.
+type writerLog struct{ writer *writer }
+
+// Holding implements [rfc46.Log].
+func (l writerLog) Holding(of rfc46.Partition) rfc46.Holding {
+	p := l.writer.table.byPartition[of]
+	if p == nil {
+		return rfc46.Holding{}
+	}
+	h := p.holding()
+	h.Tips = l.writer.table.tips(of, h.Held())
+	return h
+}
+
+// EpochAt implements [rfc46.Log].
+func (l writerLog) EpochAt(of rfc46.Partition, sequence uint64) rfc46.Epoch {
+	if p := l.writer.table.byPartition[of]; p != nil {
+		return p.epochAt(sequence)
+	}
+	return rfc46.Epoch{}
 }
 
 // commitWaker is the [partition.Waker] with which the writer waits for a partition's high watermark.
@@ -95,13 +119,18 @@ func (w *writer) applyTable(t *table) {
 	was := w.table
 	w.table, w.last = t, nil
 	for _, p := range was.ledButNotIn(t) {
-		w.machine.Forget(p.Partition)
+		if p.role == current {
+			w.machine.Forget(p.Partition)
+			w.remapped[p.Partition] = true
+		}
 		p.replica.CancelAwaitCommitted(commitWaker{w, p})
 	}
 	for _, p := range t.ledButNotIn(was) {
 		if p.isStored() {
 			w.reportCommittedLocked(p)
 			w.machine.RequestHeads(time.Now()) // A store may have records that the last leader did not get.
+		} else if p.role == branch && p.mayRead {
+			w.machine.AnnounceBranch(time.Now(), p.Partition, p.holding())
 		}
 	}
 	w.wake.Wake()
@@ -113,10 +142,11 @@ func (w *writer) reportCommittedLocked(p *meshPartition) {
 	if err != nil {
 		return
 	}
-	w.machine.Stored(time.Now(), p.Partition, rfc46.Holding{End: uint64(s.HighWatermark)})
+	end := max(p.first, uint64(s.HighWatermark))
+	w.machine.Stored(time.Now(), p.Partition, rfc46.Holding{End: end, Tips: w.table.tips(p.Partition, rfc46.Span(p.first, end))})
 	waker := commitWaker{w, p}
 	p.replica.CancelAwaitCommitted(waker)
-	if s.HighWatermark < s.End && !p.replica.AwaitCommitted(s.HighWatermark+1, p.epoch, waker) && p.holding().End > uint64(s.HighWatermark) {
+	if s.HighWatermark < s.End && !p.replica.AwaitCommitted(s.HighWatermark+1, p.epoch, waker) && p.holding().End > end {
 		waker.Wake()
 	}
 }
@@ -147,7 +177,7 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 			w.node.Malformed()
 			continue
 		}
-		if w.admittedLocked(&m) {
+		if w.noteSiblingLocked(&m); w.admittedLocked(&m) {
 			w.machine.Handle(now, &m, content, from)
 		}
 	}
@@ -157,6 +187,16 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 		w.backlog.Add(b)
 	}
 	w.wake.Wake()
+}
+
+// noteSiblingLocked learns from the head of another node of the cluster how much is deleted of the prefixes that it leads.
+func (w *writer) noteSiblingLocked(m *rfc46.Message) {
+	if m.Kind != rfc46.DirectHead || m.Detail == nil || m.Detail.Store != w.opts.Store {
+		return
+	}
+	for _, p := range w.table.prefixes[rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}] {
+		p.deletedBefore.Store(max(p.deletedBefore.Load(), m.Detail.Start))
+	}
 }
 
 // isForOtherNodeLocked reports whether a batch comes from a producer whose partition another node leads. A producer sends
@@ -188,7 +228,7 @@ func (w *writer) newProducersLocked(b *zmtp.Batch) (all []rfc46.Partition) {
 			continue
 		}
 		p := rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}
-		if !slices.Contains(all, p) && !w.bridge.admission.isIgnored(p) {
+		if !slices.Contains(all, p) && !w.table.isOwnBranch(p) && !w.bridge.admission.isIgnored(p) {
 			all = append(all, p)
 		}
 	}
@@ -226,7 +266,7 @@ func (w *writer) admittedLocked(m *rfc46.Message) bool {
 	if p == nil && w.bridge.admission.isRejected(rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}) {
 		w.bridge.rejected.Add(1)
 	}
-	if p != nil && p.isLed && !p.published && !p.mayWrite {
+	if p != nil && p.isLed && p.takesRecords() && !p.mayWrite {
 		w.bridge.rejected.Add(1)
 		w.bridge.admission.logRejection(p.Partition, errMayNotWrite)
 	}
@@ -301,8 +341,32 @@ func (w *writer) drainEffects(due []*meshPartition) *table {
 	for _, s := range e.Skips {
 		w.bridge.opts.Log.Warn("skipping records of a dafka producer that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}
+	w.queueSplitsLocked()
 	w.storing = w.backlog.Take(w.storing)
 	return w.table
+}
+
+// queueSplitsLocked passes on the drained splits, except those that may be about the partition that an address had before.
+func (w *writer) queueSplitsLocked() {
+	for _, s := range w.work.Splits {
+		if w.remapped[s.Partition] {
+			w.machine.AppendFailed(time.Now(), s.Partition)
+		} else {
+			w.bridge.admission.queueSplit(w.table.byPartition[s.Partition], s)
+		}
+	}
+	clear(w.remapped)
+}
+
+// resume lets a partition take records again after a split, unless that has retired it.
+func (w *writer) resume(p *meshPartition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.table.has(p) {
+		w.reportCommittedLocked(p)
+		w.machine.AppendFailed(time.Now(), p.Partition)
+		w.wake.Wake()
+	}
 }
 
 func (w *writer) lag() uint64 {

@@ -1,0 +1,76 @@
+package bridge
+
+import "github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+
+// limited lowers an offset to the limit of a prefix.
+func (p *meshPartition) limited(offset uint64) uint64 {
+	if p.role == prefix {
+		return min(offset, p.limit)
+	}
+	return offset
+}
+
+// holding returns the records that the mesh can read, without their tips. It is zero unless this node leads.
+func (p *meshPartition) holding() rfc46.Holding {
+	if p.replica == nil {
+		return rfc46.Holding{}
+	}
+	s, err := p.replica.State(p.epoch)
+	if err != nil {
+		return rfc46.Holding{}
+	}
+	end := max(p.first, uint64(s.Readable(p.isolation())))
+	if p.role == prefix { // Its records were committed, even if a new leader does not know that yet.
+		if end = p.limit; uint64(s.End) < end {
+			p.noteGap(uint64(s.End), end)
+		}
+	}
+	start := min(max(p.first, uint64(s.Start)), end)
+	return rfc46.Holding{Start: start, End: end, Gaps: p.gapsWithin(start, end), Time: p.timeOf(end - 1)}
+}
+
+// holding returns what this node announces under the address of a partition that is no prefix. Other nodes take any head for the
+// word of the whole cluster, so the prefixes that this node does not lead count as complete until their leaders say otherwise.
+func (t *table) holding(last *meshPartition) rfc46.Holding {
+	h := last.holding()
+	if prefixes := t.prefixes[last.Partition]; len(prefixes) > 0 {
+		h = withPrefixes(prefixes, h)
+	}
+	h.Tips = t.tips(last.Partition, h.Held())
+	return h
+}
+
+// withPrefixes joins prefixes with the holding that follows them. The result ends with the last partition that this node leads.
+// Records that are deleted while earlier ones remain become a gap.
+func withPrefixes(prefixes []*meshPartition, last rfc46.Holding) rfc46.Holding {
+	all := rfc46.Holding{Start: prefixes[0].first, End: last.End}
+	add := func(first uint64, h rfc46.Holding) {
+		if all.Start == first {
+			all.Start = h.Start
+		}
+		all.Gaps = all.Gaps.Union(h.Gaps).Union(rfc46.Span(max(all.Start, first), h.Start))
+	}
+	for _, p := range prefixes {
+		h := p.holding()
+		if all.End = max(all.End, h.End); h.End == 0 {
+			h.Start = min(max(p.first, p.deletedBefore.Load()), p.limit)
+		}
+		add(p.first, h)
+	}
+	if last.End > 0 {
+		add(prefixes[len(prefixes)-1].limit, last)
+	}
+	all.Start = min(all.Start, all.End)
+	all.Gaps = all.Gaps.Within(rfc46.Span(all.Start, all.End))
+	return all
+}
+
+// tips returns the tips of ranges, as far as this node leads their partitions.
+func (t *table) tips(of rfc46.Partition, held rfc46.Ranges) (tips []rfc46.Tip) {
+	for _, r := range held {
+		if e := t.at(of, r.To-1).epochAt(r.To - 1); e.ID != 0 {
+			tips = append(tips, rfc46.Tip{Epoch: e, Last: r.To - 1})
+		}
+	}
+	return tips
+}
