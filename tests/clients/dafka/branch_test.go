@@ -1,0 +1,237 @@
+//go:build integration
+
+package dafka
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-log/barnabas/dafka"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+// withBroker adds a broker to a mesh of processes.
+func (m *processMesh) withBroker(options ...string) *bridgedMesh {
+	b := &bridgedMesh{mesh: m.mesh, node: node.Start(m.T, append([]string{"dafka.enable=true", "dafka.config=" + m.configFile()}, options...)...)}
+	b.admin = kadm.NewClient(b.client())
+	return b
+}
+
+// forkProducer gives a durable producer two branches after its first ten records. The bridge, which has yet to be started, gets the
+// contents up to inBridge, and the store the others up to 40.
+func (m *processMesh) forkProducer(inBridge int, startBridge, stopBridge func()) {
+	dir, store := m.TempDir(), m.stores[0]
+	m.run(numbers(0, 10), "produce", "t", "-o", "producer/dir="+dir)
+	snapshot := snapshotOf(m.T, dir)
+	startBridge()
+	store.kill()
+	m.run(numbers(10, inBridge), "produce", "t", "-o", "producer/dir="+dir)
+	stopBridge()
+	must(m.T, os.Remove(store.dataDir()+"/barnabas-dafka-stores")) // A store that knows the bridge would make the producer wait for it.
+	store.start()
+	remount(m.T, snapshot)
+	m.run(numbers(inBridge, 40), "produce", "t", "-o", "producer/dir="+snapshot)
+}
+
+// awaitInKafka waits until the topic has n records, and checks that they are the first n numbers.
+func (b *bridgedMesh) awaitInKafka(n int) {
+	b.Helper()
+	c := b.client(kgo.ConsumeTopics("t"), kgo.MetadataMaxAge(2e8))
+	defer c.Close()
+	var got []int
+	for ctx := testContext(b.T); len(got) < n; {
+		fetches := c.PollFetches(ctx)
+		if ctx.Err() != nil {
+			b.Fatalf("Kafka consumers get only %v of the producers %v", got, b.producers("t"))
+		}
+		fetches.EachRecord(func(r *kgo.Record) {
+			number, err := strconv.Atoi(string(r.Value))
+			must(b.T, err)
+			got = append(got, number)
+		})
+	}
+	if slices.Sort(got); len(got) != n || len(slices.Compact(slices.Clone(got))) != n {
+		b.Errorf("Kafka consumers get %v", got)
+	}
+}
+
+// awaitNothingLost waits until "dafka status" shows the given number of stores, each with all n records, and no problem.
+func (m *processMesh) awaitNothingLost(stores int, n uint64) {
+	m.Helper()
+	for ctx := testContext(m.T); ; {
+		out, errs, code := barnabas(m.T, "", append([]string{"status", "--json", "--wait", "1s"}, m.flags...)...)
+		var s meshStatus
+		if code == 0 && json.Unmarshal([]byte(out), &s) == nil && len(s.Stores) == stores &&
+			!slices.ContainsFunc(s.Stores, func(s dafka.StoreInfo) bool { return s.Records != n }) &&
+			!slices.ContainsFunc(s.Partitions, func(p dafka.PartitionInfo) bool { return p.Lost > 0 }) {
+			return
+		}
+		if ctx.Err() != nil {
+			m.Fatalf("exit code %d\n%s%s", code, out, errs)
+		}
+	}
+}
+
+// expectBothBranches checks that the bridge and the store get all records, and that the bridge serves them alone.
+func (m *processMesh) expectBothBranches(b *bridgedMesh, retired int) {
+	m.Helper()
+	store := m.stores[0]
+	b.awaitInKafka(40)
+	m.awaitNothingLost(2, 40)
+	store.kill()
+	if report := m.expectFromBeginning(numbers(0, 40)); strings.Contains(report, "from=") {
+		m.Errorf("the consumer reports %s", report)
+	}
+	store.start()
+	entries := b.producers("t")
+	if len(entries) != 2 || strings.Count(strings.Join(entries, ","), "<") != retired {
+		m.Errorf("the producers are %v", entries)
+	}
+	if got := b.describedProducers("t"); len(got) != 2 || !strings.Contains(got[1-retired], "~10~") || strings.Contains(got[0], "<") {
+		m.Errorf("the topic is described with %v", got)
+	}
+}
+
+func TestBridgeKeepsBothBranchesOfARolledBackProducer(t *testing.T) {
+	for name, c := range map[string]struct{ inBridge, retired int }{"shorter": {20, 1}, "longer": {30, 0}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newProcessMesh(t, 1)
+			var b *bridgedMesh
+			m.forkProducer(c.inBridge, func() { b = m.withBroker(); b.awaitInKafka(10) }, func() { b.node.Stop() })
+			b.node.Again()
+			m.expectBothBranches(b, c.retired)
+		})
+	}
+}
+
+func TestClusterKeepsBothBranchesOfARolledBackProducer(t *testing.T) {
+	m := newProcessMesh(t, 1)
+	var b *bridgedCluster
+	m.forkProducer(20, func() { b = newBridgedCluster(m.mesh); b.awaitInKafka(10) }, func() { b.brokers.Kill(1, 2, 3) })
+	b.brokers.Launch(1, 2, 3)
+	m.expectBothBranches(b.bridgedMesh, 1)
+
+	t.Log("the two partitions have different leaders after a restart")
+	b.brokers.Kill(1, 2, 3)
+	b.brokers.Launch(1, 2, 3)
+	b.brokers.AwaitHealthy(waitTimeout)
+	var move kadm.AlterPartitionAssignmentsReq
+	move.Assign("t", 0, []int32{1})
+	move.Assign("t", 1, []int32{2})
+	b.await("the partitions have moved", func() bool {
+		_, _ = b.admin.AlterPartitionAssignments(testContext(t), move) // The leaders show the result.
+		topics, _ := b.admin.ListTopics(testContext(t), "t")
+		return topics["t"].Partitions[0].Leader == 1 && topics["t"].Partitions[1].Leader == 2
+	})
+	m.expectBothBranches(b.bridgedMesh, 1)
+}
+
+// publishedTopic is a topic with dafka.publish, and a consumer that runs throughout.
+type publishedTopic struct {
+	*bridgedMesh
+	running *dafka.Consumer
+}
+
+func (b *bridgedMesh) publishTopic(settings string) publishedTopic {
+	b.node.CLI().Run("topic create t --partitions 1 -c dafka.publish=true " + settings)
+	return publishedTopic{b, b.consumer("t")}
+}
+
+// write produces numbers in batches of their own, and checks that they are the running consumer's next records.
+// Any five in a row have different keys, so compaction removes none of them before the mesh has them.
+func (p publishedTopic) write(offset, first, end int) {
+	p.Helper()
+	c := p.client(kgo.DefaultProduceTopic("t"), kgo.UnknownTopicRetries(-1))
+	defer c.Close()
+	for i := first; i < end; i++ {
+		must(p.T, c.ProduceSync(testContext(p.T), kgo.KeyStringRecord(fmt.Sprint(i%5), fmt.Sprint(i))).FirstErr())
+	}
+	p.expectContents(p.running, offset, strings.Fields(numbers(first, end))...)
+}
+
+// A broker whose directory is restored repeats its leader epoch, and the offsets of the records that it has lost.
+func TestMeshGetsNewRecordsAtLostOffsets(t *testing.T) {
+	for name, n := range map[string]int{"fewer": 4, "more": 15} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newProcessMesh(t, 1)
+			b, backup := m.withBroker(), t.TempDir()
+			topic := b.publishTopic("")
+			topic.write(0, 0, 10)
+			b.node.Stop()
+			must(t, os.CopyFS(backup, os.DirFS(b.node.Data)))
+			b.node.Again()
+			topic.write(10, 10, 20)
+			m.awaitNothingLost(2, 20)
+			b.node.Stop()
+			must(t, os.RemoveAll(b.node.Data))
+			must(t, os.CopyFS(b.node.Data, os.DirFS(backup)))
+			b.node.Again()
+			topic.write(10, 100, 100+n)
+			m.awaitNothingLost(2, uint64(10+n))
+			if log := b.node.Log(); strings.Contains(log, "producer rejected") {
+				t.Errorf("the broker logs %s", log)
+			}
+			b.node.Stop()
+			m.expectFromBeginning(numbers(0, 10) + numbers(100, 100+n))
+		})
+	}
+}
+
+// Restarts, failovers, compaction and deletions change what a leader knows of its epochs, but make no branch.
+func TestPublishedTopicHasNoBranchWithoutLoss(t *testing.T) {
+	m := newProcessMesh(t, 1)
+	b := newBridgedCluster(m.mesh, "log.cleaner.backoff.ms=100", "log.retention.check.interval.ms=100")
+	topic := b.publishTopic("-c cleanup.policy=compact,delete -c segment.ms=100 -c min.cleanable.dirty.ratio=0")
+	next := 0
+	write := func(n int) {
+		t.Helper()
+		topic.write(next, next, next+n)
+		next += n
+		m.awaitStatus(func(s *meshStatus, _ *dafka.PartitionInfo) bool {
+			return slices.ContainsFunc(s.Stores, func(s dafka.StoreInfo) bool { return s.Verified && s.Records == uint64(next) })
+		})
+	}
+	failOver := func(stop func(...int)) {
+		leader := int(b.awaitPartition("t", 3).Leader)
+		stop(leader)
+		b.brokers.Launch(leader)
+		b.brokers.AwaitHealthy(waitTimeout)
+	}
+	write(5)
+	failOver(b.brokers.Kill)
+	write(5)
+	failOver(b.brokers.Stop)
+	write(5)
+	b.await("the first two epochs are compacted", func() bool {
+		write(1)
+		c := b.client(kgo.ConsumeTopics("t"))
+		defer c.Close()
+		records := c.PollRecords(testContext(t), 1).Records()
+		return len(records) > 0 && records[0].Offset > 10
+	})
+	failOver(b.brokers.Kill)
+	write(5)
+	var upTo kadm.Offsets
+	upTo.AddOffset("t", 0, int64(next-2), -1)
+	b.await("records are deleted", func() bool {
+		deleted, err := b.admin.DeleteRecords(testContext(t), upTo)
+		return err == nil && deleted.Error() == nil
+	})
+	failOver(b.brokers.Stop)
+	write(5)
+	b.brokers.Kill(1, 2, 3)
+	m.expectFromBeginning(numbers(0, next))
+	if log := m.stores[0].process.Log.String(); strings.Contains(log, "truncating") {
+		t.Errorf("the store logs %s", log)
+	}
+}
