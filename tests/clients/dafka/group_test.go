@@ -200,7 +200,7 @@ func TestGroupKeepsEpochsUntilItIsReset(t *testing.T) {
 		must(t, c.Close(testContext(t)))
 		return string(c.Checkpoint())
 	}
-	epochs, err := rfc46.History{{Epoch: rfc46.ProducerEpochID("a"), To: 10}}.MarshalText()
+	epochs, err := rfc46.History{{Epoch: rfc46.ProducerEpochID(0, time.Now(), "a"), To: 10}}.MarshalText()
 	must(t, err)
 	run(fmt.Appendf(nil, `[{"topic":"letters","producer":%q,"next":10,"epochs":%q}]`, p.Address(), epochs))
 	if got := run(nil); !strings.Contains(got, string(epochs)) {
