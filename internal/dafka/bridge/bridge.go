@@ -13,7 +13,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
@@ -62,7 +61,7 @@ type Bridge struct {
 		table   *table
 	}
 
-	imageApplied wake.Signal
+	imageApplied, leadsMore wake.Signal
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -78,7 +77,7 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Bridge{opts: o, imageApplied: wake.NewSignal()}
+	b := &Bridge{opts: o, imageApplied: wake.NewSignal(), leadsMore: wake.NewSignal()}
 	b.mu.table = &table{}
 	at := &o.Config.Beacon
 	mo := mesh.Options{
@@ -157,16 +156,21 @@ func (b *Bridge) currentTable() *table {
 	return b.mu.table
 }
 
-// refresh notices what happens to replicas without a new image, such as retention, until ctx ends.
+// refresh notices what happens to replicas without a new image, such as retention, until ctx ends. It also reads the epochs of the
+// partitions that this node has begun to lead, because it holds up neither metadata changes nor acknowledgements.
 func (b *Bridge) refresh(ctx context.Context) {
-	for backoff.Sleep(ctx, refreshInterval); ctx.Err() == nil; backoff.Sleep(ctx, refreshInterval) {
+	tick := time.NewTicker(refreshInterval)
+	defer tick.Stop()
+	for b.leadsMore.WaitOr(ctx, tick.C) {
 		b.mu.Lock()
 		if slices.ContainsFunc(b.mu.table.parts, (*meshPartition).isOutdated) {
 			b.rebuildTableLocked(b.mu.table.image)
 		}
 		b.mu.Unlock()
-		for _, p := range b.currentTable().parts {
-			if p.replica != nil {
+		t := b.currentTable()
+		for _, p := range t.parts {
+			if p.replica != nil && ctx.Err() == nil {
+				t.loadTips(p)
 				commitWaker{b.writer, p}.Wake()
 			}
 		}
@@ -174,7 +178,11 @@ func (b *Bridge) refresh(ctx context.Context) {
 }
 
 func (b *Bridge) rebuildTableLocked(image *metadata.Image) {
-	b.mu.table = b.mu.table.next(image, &b.opts)
+	was := b.mu.table
+	b.mu.table = was.next(image, &b.opts)
+	if slices.ContainsFunc(b.mu.table.parts, func(p *meshPartition) bool { return p.replica != nil && !was.has(p) }) {
+		b.leadsMore.Wake()
+	}
 	b.reader.applyTable(b.mu.table)
 	b.writer.applyTable(b.mu.table)
 	b.publisher.applyTable(b.mu.table)

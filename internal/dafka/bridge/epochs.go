@@ -75,6 +75,20 @@ func (p *meshPartition) epochAt(sequence uint64) rfc46.Epoch {
 	return e
 }
 
+// cachedEpochAt is epochAt for callers that hold a lock which metadata changes need.
+func (p *meshPartition) cachedEpochAt(sequence uint64) rfc46.Epoch {
+	e, _ := p.epochs.find(sequence)
+	return e
+}
+
+// ownEpochAt is epochAt for the writer, which also compares the record before the partition's first.
+func (p *meshPartition) ownEpochAt(sequence uint64) rfc46.Epoch {
+	if sequence+1 == p.first {
+		return rfc46.Epoch{ID: p.parent}
+	}
+	return p.epochAt(sequence)
+}
+
 // findEpoch returns the epoch of a record, which need not be committed, or the zero Epoch if the log lacks it.
 func (p *meshPartition) findEpoch(sequence uint64) (rfc46.Epoch, error) {
 	if p.replica == nil || p.role == branch || sequence < p.first || model.Offset(sequence) >= p.replica.End() {

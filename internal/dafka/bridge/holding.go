@@ -31,12 +31,12 @@ func (p *meshPartition) holding() rfc46.Holding {
 
 // holding returns what this node announces under the address of a partition that is no prefix. Other nodes take any head for the
 // word of the whole cluster, so the prefixes that this node does not lead count as complete until their leaders say otherwise.
-func (t *table) holding(last *meshPartition) rfc46.Holding {
+func (t *table) holding(last *meshPartition, epochAt func(*meshPartition, uint64) rfc46.Epoch) rfc46.Holding {
 	h := last.holding()
 	if prefixes := t.prefixes[last.Partition]; len(prefixes) > 0 {
 		h = withPrefixes(prefixes, h)
 	}
-	h.Tips = t.tips(last.Partition, h.Held())
+	h.Tips = tipsOf(h.Held(), func(sequence uint64) rfc46.Epoch { return epochAt(t.at(last.Partition, sequence), sequence) })
 	return h
 }
 
@@ -65,10 +65,17 @@ func withPrefixes(prefixes []*meshPartition, last rfc46.Holding) rfc46.Holding {
 	return all
 }
 
-// tips returns the tips of ranges, as far as this node leads their partitions.
-func (t *table) tips(of rfc46.Partition, held rfc46.Ranges) (tips []rfc46.Tip) {
+// loadTips reads the epochs that the holding of a partition's address needs, unless they are cached.
+func (t *table) loadTips(p *meshPartition) {
+	if last := t.byPartition[p.Partition]; last != nil {
+		t.holding(last, (*meshPartition).epochAt)
+	}
+}
+
+// tipsOf returns the tips of ranges, as far as their epochs are known.
+func tipsOf(held rfc46.Ranges, epochAt func(uint64) rfc46.Epoch) (tips []rfc46.Tip) {
 	for _, r := range held {
-		if e := t.at(of, r.To-1).epochAt(r.To - 1); e.ID != 0 {
+		if e := epochAt(r.To - 1); e.ID != 0 {
 			tips = append(tips, rfc46.Tip{Epoch: e, Last: r.To - 1})
 		}
 	}

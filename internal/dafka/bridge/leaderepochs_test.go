@@ -120,6 +120,7 @@ func TestOnlyANodeWithAControllerIsThePublisher(t *testing.T) {
 	}
 	for _, want := range []bool{true, false} {
 		b.opts.HasController = func() bool { return want }
+		b.currentTable().loadTips(p)
 		b.reader.updateHolding(p)
 		m := b.reader.Machine
 		m.Handle(&rfc46.Message{Kind: rfc46.GetHeads, Address: []byte("C")})

@@ -153,6 +153,7 @@ func (l *publisher) publish(f *feed) {
 	if end > f.noted {
 		f.noted = end
 		f.part.noteEnd(end)
+		f.part.epochAt(end - 1) // The holding has only cached epochs.
 		l.bridge.reader.updateHolding(f.part)
 	}
 	f.next = max(f.next, uint64(seen.Start))

@@ -60,7 +60,7 @@ func (r *reader) updateHolding(changed *meshPartition) {
 	r.Lock()
 	defer r.Unlock()
 	if p := r.table.byPartition[changed.Partition]; p != nil && (p.mayRead || p.isStored()) {
-		h := r.table.holding(p)
+		h := r.table.holding(p, (*meshPartition).cachedEpochAt)
 		h.IsPublisher = p.published && hasController
 		if r.Machine.SetHolding(p.Partition, h); !p.mayRead {
 			r.Machine.Hide(p.Partition)

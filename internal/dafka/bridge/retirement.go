@@ -3,7 +3,10 @@ package bridge
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -12,7 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The name of a retired partition's branch is one of these words, followed by what identifies the Kafka partition.
+// The name of a retired partition's branch is one of these words, followed by what identifies the Kafka partition, and by the epoch
+// of the last common record. Another node may lead the next partition, and needs that to tell which branch continues the record.
 const (
 	keptBranch = "kafka-"
 	lostBranch = "lost-" // A published topic has lost the records, so the mesh is not offered them.
@@ -26,7 +30,8 @@ type retirement struct {
 	// TopicID and Index name the old partition, so that a repeated or late request does not retire the new one.
 	TopicID        model.TopicID
 	Index          int32
-	From           uint64 // The branch's first sequence number.
+	From           uint64        // The branch's first sequence number.
+	Parent         rfc46.EpochID // The epoch of the record before it.
 	IsLostAtSource bool
 }
 
@@ -34,6 +39,9 @@ func newRetirement(p *meshPartition, s rfc46.Split) retirement {
 	r := retirement{Partition: p.Partition, TopicID: p.topic, Index: p.index, From: s.From, IsLostAtSource: s.IsLostAtSource()}
 	if s.IsPartial { // No record is known to be common.
 		r.From = 0
+	}
+	if r.From > 0 {
+		r.Parent = p.ownEpochAt(r.From - 1).ID
 	}
 	return r
 }
@@ -43,7 +51,14 @@ func (r retirement) branch() rfc46.Partition {
 	if r.IsLostAtSource {
 		kind = lostBranch
 	}
-	return r.Branch(r.From, kind+rfc46.PublishedAddress(r.TopicID, r.Index))
+	return r.Branch(r.From, fmt.Sprintf("%s%s-%X", kind, rfc46.PublishedAddress(r.TopicID, r.Index), uint64(r.Parent)))
+}
+
+// parentOf returns the Parent of the retirement that has named a branch, or 0.
+func parentOf(branch rfc46.Partition) rfc46.EpochID {
+	name := branchName(branch)
+	id, _ := strconv.ParseUint(name[strings.LastIndexByte(name, '-')+1:], 16, 64)
+	return rfc46.EpochID(id)
 }
 
 // apply returns the topic's list of producers after the retirement, or false if the partition is not the producer's.
@@ -110,14 +125,15 @@ func (a *admission) retire(ctx context.Context) {
 	a.mu.splits = map[*meshPartition]rfc46.Split{}
 	a.mu.Unlock()
 	b, q := a.bridge, assignmentRequest{MaxPartitions: a.bridge.opts.MaxPartitions}
-	for p, s := range splits {
-		q.Retirements = append(q.Retirements, newRetirement(p, s))
+	parts := slices.Collect(maps.Keys(splits))
+	for _, p := range parts {
+		q.Retirements = append(q.Retirements, newRetirement(p, splits[p]))
 	}
 	if err := a.requestRetirements(ctx, q); err != nil && ctx.Err() == nil && a.mayLog() {
 		b.opts.Log.Error("cannot assign partitions to dafka producers", "err", err)
 	}
-	for p, s := range splits {
-		r := newRetirement(p, s)
+	for i, p := range parts {
+		r := q.Retirements[i]
 		if b.writer.resume(p); isRetiredBranch(b.currentTable().image, r.branch()) {
 			b.opts.Log.Warn("sequence numbers were used twice, continuing in a new partition",
 				"topic", p.Subject, "partition", p.index, "producer", p.Address, "from", r.From, "branch", r.branch().Address)

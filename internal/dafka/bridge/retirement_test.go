@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -69,9 +70,7 @@ func headOf(p rfc46.Partition, last uint64, d rfc46.Detail) rfc46.Message {
 
 // hear passes a message to the writer, and returns the effects.
 func (f forked) hear(m rfc46.Message) *rfc46.Work {
-	if f.writer.noteSiblingLocked(&m); f.writer.admittedLocked(&m) {
-		f.writer.machine.Handle(time.Now(), &m, []byte("x"), "")
-	}
+	f.writer.handleLocked(time.Now(), &m, []byte("x"), "")
 	f.writer.drainEffects(nil)
 	return &f.writer.work
 }
@@ -97,7 +96,7 @@ func (f forked) expectEntries(want string) {
 	entries := entriesOf(f.image(), "t")
 	got := strings.Join(entries, ",")
 	for i := range entries {
-		got = strings.ReplaceAll(got, rfc46.PublishedAddress(topicID(f.testCluster, "t"), int32(i)), fmt.Sprint(i))
+		got = regexp.MustCompile(rfc46.PublishedAddress(topicID(f.testCluster, "t"), int32(i))+`-\w+`).ReplaceAllString(got, fmt.Sprint(i))
 	}
 	if got != want || len(f.image().Topic("t").Partitions) != len(entries) {
 		f.Errorf("the producers are %s, want %s", got, want)
@@ -106,7 +105,7 @@ func (f forked) expectEntries(want string) {
 
 func (f forked) expectHolding(p rfc46.Partition, want rfc46.Holding) {
 	f.Helper()
-	if diff := cmp.Diff(want, f.currentTable().holding(f.part(p))); diff != "" {
+	if diff := cmp.Diff(want, f.currentTable().holding(f.part(p), (*meshPartition).epochAt)); diff != "" {
 		f.Errorf("%s: %s", p.Address, diff)
 	}
 }
@@ -134,6 +133,9 @@ func TestStoredRecordsKeepTheirEpochs(t *testing.T) {
 	f.expectHolding(producer, rfc46.Holding{End: 30, Gaps: rfc46.Span(20, 25), Tips: []rfc46.Tip{tip(left, 19), tip(left, 29)}})
 	f.Bridge = f.bridge()
 	f.Publish(nil, f.image())
+	if _, isRead := f.part(producer).epochs.find(29); isRead {
+		t.Error("a metadata change has waited for a read")
+	}
 	var s logReader
 	if _, err := s.read(f.part(producer), 0, 20, func(sequence uint64, _ []byte) bool {
 		want := []rfc46.Epoch{trunk, left}[sequence/10]
@@ -181,7 +183,7 @@ func TestSplitRetiresThePartition(t *testing.T) {
 	}
 	f.store(producer, 10, 30, right)
 	f.expectHolding(producer, rfc46.Holding{End: 30, Tips: []rfc46.Tip{tip(right, 29)}})
-	if h := (writerLog{f.writer}).Holding(producer); h.Start != 10 || h.End != 30 {
+	if h := (writerLog{f.writer}).Holding(producer); h.Start != 9 || h.End != 30 {
 		t.Errorf("the writer compares %+v", h)
 	}
 
@@ -234,6 +236,21 @@ func TestNodeDeniesNoRecordOfAnotherLeader(t *testing.T) {
 	f.expectHolding(producer, rfc46.Holding{Start: 4, End: 30, Gaps: rfc46.Span(10, 15), Tips: tips})
 	f.hear(headOf(producer, 9, rfc46.Detail{Store: "cluster", Start: 10}))
 	f.expectHolding(producer, rfc46.Holding{Start: 15, End: 30, Tips: tips})
+}
+
+// The new partition is still empty, and another node leads the records before it.
+func TestBridgeNoticesAThirdBranchThatPartsEarlier(t *testing.T) {
+	f := newForked(t)
+	f.meetRight()
+	f.admission.retire(t.Context())
+	f.leadOnly(1)
+	third := rfc46.Epoch{ID: rfc46.ProducerEpochID(0, now, "third"), Base: 5, Parent: trunk.ID}
+	if f.takes(producer, 10, third) {
+		t.Error("the writer takes a record of the third branch")
+	}
+	f.hear(headOf(producer, 39, rfc46.Detail{Store: "other", Tips: []rfc46.Tip{tip(third, 39)}}))
+	f.admission.retire(t.Context())
+	f.expectEntries("<A~0~kafka-0,<A~0~kafka-1,A")
 }
 
 func TestPartitionTakesRecordsAfterAFailedSplit(t *testing.T) {

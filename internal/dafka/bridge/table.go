@@ -36,6 +36,7 @@ type mapping struct {
 	role role
 	// first and limit bound the offsets that the Kafka partition has under this address. Only a prefix has a limit.
 	first, limit uint64
+	parent       rfc46.EpochID // The epoch of the record before first, if a retired partition has that.
 
 	isLed   bool                 // This node is the leader.
 	replica *partition.Partition // Nil unless this node is the leader and its replica is available.
@@ -51,6 +52,8 @@ type meshPartition struct {
 	timeline rfc46.Timeline // When this leader published the records. Kafka producers may set any timestamp.
 	gaps     rfc46.Ranges   // The skipped records that this leader has come across.
 
+	// hasEpochs is set once the writer has heard of an epoch, so that other partitions cost it no read. The writer's lock guards it.
+	hasEpochs    bool
 	epochs       epochCache
 	leaderEpochs leaderEpochs
 	// deletedBefore is the highest start that the cluster's other nodes have announced under the address.
@@ -119,11 +122,15 @@ type table struct {
 	parts       []*meshPartition
 	byPartition map[rfc46.Partition]*meshPartition   // It has no prefixes.
 	prefixes    map[rfc46.Partition][]*meshPartition // In the order of their offsets.
+	parents     map[rfc46.Partition]rfc46.EpochID    // Those of the last retirements.
 }
 
 // next builds the table for an image. Partitions whose mappings have not changed are shared with t.
 func (t *table) next(image *metadata.Image, o *Options) *table {
-	n := &table{image: image, byPartition: map[rfc46.Partition]*meshPartition{}, prefixes: map[rfc46.Partition][]*meshPartition{}}
+	n := &table{
+		image: image, byPartition: map[rfc46.Partition]*meshPartition{}, prefixes: map[rfc46.Partition][]*meshPartition{},
+		parents: map[rfc46.Partition]rfc46.EpochID{},
+	}
 	controller.DafkaTopics(image, func(topic *metadata.Topic, producers []string) {
 		m := mapping{topic: topic.ID, published: len(producers) == 0}
 		m.Subject, m.mayRead, m.mayWrite = topic.Name, o.Allows(image, acl.Read, topic.Name), o.Allows(image, acl.Write, topic.Name)
@@ -145,10 +152,12 @@ func (t *table) addEntry(m mapping, entry string, was *table) {
 	p, isRetired := rfc46.ParseEntry(m.Subject, entry)
 	if !isRetired {
 		m.Partition, m.first = p, t.firstAfterPrefixes(p)
+		m.parent = t.parents[p]
 		t.add(m, was)
 		return
 	}
 	origin, from := p.Origin()
+	t.parents[origin] = parentOf(p)
 	if first := t.firstAfterPrefixes(origin); first < from {
 		common := m
 		common.Partition, common.role, common.first, common.limit = origin, prefix, first, from

@@ -64,7 +64,7 @@ func newWriter(b *Bridge, address, reader string) *writer {
 	return w
 }
 
-// writerLog is the [rfc46.Log] of the state machine, which calls it under the writer's lock. It has no prefixes.
+// writerLog is the [rfc46.Log] of the state machine, which calls it under the writer's lock. Of the prefixes, it has only the last record.
 type writerLog struct{ writer *writer }
 
 // Holding implements [rfc46.Log].
@@ -74,14 +74,17 @@ func (l writerLog) Holding(of rfc46.Partition) rfc46.Holding {
 		return rfc46.Holding{}
 	}
 	h := p.holding()
-	h.Tips = l.writer.table.tips(of, h.Held())
+	if p.parent != 0 && h.Start == p.first && h.End > 0 {
+		h.Start--
+	}
+	h.Tips = tipsOf(h.Held(), p.ownEpochAt)
 	return h
 }
 
 // EpochAt implements [rfc46.Log].
 func (l writerLog) EpochAt(of rfc46.Partition, sequence uint64) rfc46.Epoch {
 	if p := l.writer.table.byPartition[of]; p != nil {
-		return p.epochAt(sequence)
+		return p.ownEpochAt(sequence)
 	}
 	return rfc46.Epoch{}
 }
@@ -143,7 +146,11 @@ func (w *writer) reportCommittedLocked(p *meshPartition) {
 		return
 	}
 	end := max(p.first, uint64(s.HighWatermark))
-	w.machine.Stored(time.Now(), p.Partition, rfc46.Holding{End: end, Tips: w.table.tips(p.Partition, rfc46.Span(p.first, end))})
+	h := rfc46.Holding{End: end}
+	if p.hasEpochs {
+		h.Tips = tipsOf(rfc46.Span(0, end), p.ownEpochAt)
+	}
+	w.machine.Stored(time.Now(), p.Partition, h)
 	waker := commitWaker{w, p}
 	p.replica.CancelAwaitCommitted(waker)
 	if s.HighWatermark < s.End && !p.replica.AwaitCommitted(s.HighWatermark+1, p.epoch, waker) && p.holding().End > end {
@@ -177,9 +184,7 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 			w.node.Malformed()
 			continue
 		}
-		if w.noteSiblingLocked(&m); w.admittedLocked(&m) {
-			w.machine.Handle(now, &m, content, from)
-		}
+		w.handleLocked(now, &m, content, from)
 	}
 	if after, _ := w.machine.Pending(); after == before {
 		b.Release()
@@ -187,6 +192,19 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 		w.backlog.Add(b)
 	}
 	w.wake.Wake()
+}
+
+func (w *writer) handleLocked(now time.Time, m *rfc46.Message, content []byte, from string) {
+	if w.noteSiblingLocked(m); !w.admittedLocked(m) {
+		return
+	}
+	if m.Epoch.ID != 0 {
+		if p := w.knownLocked(m); p != nil && p.isStored() && !p.hasEpochs {
+			p.hasEpochs = true
+			w.reportCommittedLocked(p)
+		}
+	}
+	w.machine.Handle(now, m, content, from)
 }
 
 // noteSiblingLocked learns from the head of another node of the cluster how much is deleted of the prefixes that it leads.
