@@ -116,8 +116,9 @@ type trackedPartition struct {
 	since time.Time
 	seen  int // Consumer.rounds at the last message.
 
-	history History
-	missed  *missed // Nil unless it is fetching the records of another branch.
+	history    History
+	noEpochEnd uint64  // One past the last record that was delivered without an epoch.
+	missed     *missed // Nil unless it is fetching the records of another branch.
 }
 
 // NewConsumer returns a consumer without topics.
@@ -264,6 +265,8 @@ func (c *Consumer) deliver(f *trackedPartition, m *Message, content []byte) {
 	c.out.Deliveries = append(c.out.Deliveries, Delivery{f.Partition, m.Sequence, m.Epoch, content})
 	if m.Epoch.ID != 0 {
 		f.history = f.history.Add(m.Epoch, m.Sequence)
+	} else {
+		f.noEpochEnd = m.Sequence + 1
 	}
 }
 

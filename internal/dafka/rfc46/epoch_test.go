@@ -155,3 +155,30 @@ func TestStoreWithTheShorterBranchSplits(t *testing.T) {
 		}
 	}
 }
+
+// A store of another kind serves records without their epoch, and a skip leaves none either.
+func TestConsumerDoesNotGoBackForRecordsThatItHasPassedWithoutAnEpoch(t *testing.T) {
+	p, e := Partition{"t", "P"}, Epoch{ID: ProducerEpochID(0, startTime, "a")}
+	resume := func(next uint64) *Consumer {
+		c := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: next}, Histories: map[Partition]History{p: {{e.ID, 0, 10}}}})
+		c.Subscribe(startTime, "t")
+		return c
+	}
+	served := resume(10)
+	for sequence := uint64(10); sequence < 20; sequence++ {
+		served.Handle(startTime, record(DirectRecord, "C", "P", "t", sequence), nil, "R")
+	}
+	for name, c := range map[string]struct {
+		*Consumer
+		m *Message
+	}{
+		"a delayed record":        {served, record(Record, "t", "P", "t", 10)},
+		"an idle producer's head": {resume(20), record(Head, "t", "P", "t", 19)},
+	} {
+		c.Drain()
+		c.Handle(startTime, inEpoch(c.m, e), nil, "P")
+		if got := c.Drain(); len(got.Sends)+len(got.Deliveries) > 0 {
+			t.Errorf("%s causes %v and %v", name, showAll(got.Sends), got.Deliveries)
+		}
+	}
+}

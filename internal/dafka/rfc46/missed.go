@@ -54,6 +54,10 @@ func (c *Consumer) follows(now time.Time, f *trackedPartition, m *Message) bool 
 // the consumer has not had. That needs neither a common sequence number nor the order of the epochs, which a clock that was set
 // back or an old backup of a cluster can break. A publisher's HEAD does not count, because it may name a record of an old epoch.
 func (f *trackedPartition) hasGoneBack(m *Message) bool {
+	// The history lacks the records that were skipped or came without an epoch, and the owner may only be naming one of those.
+	if m.Sequence < f.noEpochEnd || m.Kind == Head && m.Sequence+1 == f.next {
+		return false
+	}
 	isPublisher := m.Detail != nil && m.Detail.IsPublisher
 	isNew := m.Kind == Record && isPublisher || (m.Kind == Record || m.Kind == Head) && !m.Epoch.ID.isLeaderEpoch()
 	return isNew && m.Sequence < f.next && len(f.history) > 0 && f.history.end(m.Epoch.ID) <= m.Sequence
