@@ -17,9 +17,11 @@ type gap struct {
 	// unheard are the sources of the gap before this one that may have the next record. It is empty unless the cursor has just
 	// passed that gap.
 	unheard []string
+	// outruns counts how often in a row a producer that needs no acknowledgements has dropped the record that the cursor skipped to.
+	outruns int
 }
 
-func (g *gap) forget() { g.end, g.lackedBy, g.sources, g.unheard = 0, nil, nil, nil }
+func (g *gap) forget() { g.end, g.lackedBy, g.sources, g.unheard, g.outruns = 0, nil, nil, nil, 0 }
 
 // sourceOf names the sender of a head. Nodes that send no Detail cannot be told apart, and share a name.
 func sourceOf(head *Message) string {
@@ -41,6 +43,10 @@ const (
 	stallTries = 3
 	// stallInterval is the least time between two. A store that is down can stall all partitions, and one of them names it.
 	stallInterval = time.Minute
+	// headStart is for how many round trips a cursor skips ahead of a producer that outruns it. It allows for slower ones.
+	headStart = 8
+	// maxOutruns is the number of such skips after which the cursor waits again, because the producer's buffer may be too small.
+	maxOutruns = 4
 )
 
 // noteHolding takes note of whether the sender of a head has c's next record. The records before expired are known to be
@@ -59,6 +65,11 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 		f.resetBackoff(c)
 		return
 	}
+	if head.Detail != nil && head.Detail.Unstored && slices.Contains(g.unheard, sourceOf(head)) {
+		if g.outruns++; g.outruns > 1 { // It drops its first record before a fetch arrives, so the cursor needs a head start.
+			first += min(headStart*(first-c.next), (h.End-min(first, h.End))/2)
+		}
+	}
 	if g.end == 0 {
 		g.end, g.until, g.isExpired = first, until, false
 	}
@@ -70,12 +81,12 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 	f.checkWhenPassable(c)
 }
 
-// noteStillLacking ends the wait if a store's retention has moved on during the previous one, and none of the nodes that
+// noteStillLacking ends the wait if retention or a full producer has moved on during the previous one, and none of the nodes that
 // responded then has the record. With a full wait for each step, the cursor would never catch up with a busy partition.
 func (c *cursor) noteStillLacking(source string) {
 	g := &c.gap
 	if at := slices.Index(g.unheard, source); at >= 0 {
-		if g.unheard = slices.Delete(g.unheard, at, at+1); len(g.unheard) == 0 && g.isExpired && len(g.lackedBy) > 0 {
+		if g.unheard = slices.Delete(g.unheard, at, at+1); len(g.unheard) == 0 && (g.outruns > 0 || g.isExpired && len(g.lackedBy) > 0) {
 			g.until = c.sent
 		}
 	}
@@ -83,9 +94,9 @@ func (c *cursor) noteStillLacking(source string) {
 
 // pass moves c to the end of its gap.
 func (f *fetcher) pass(now time.Time, c *cursor) {
-	sources := c.gap.sources
-	if f.moveTo(now, c, c.gap.end); c.fetchEnd != 0 {
-		c.gap.unheard = sources
+	sources, outruns := c.gap.sources, c.gap.outruns
+	if f.moveTo(now, c, c.gap.end); c.fetchEnd != 0 && outruns < maxOutruns {
+		c.gap.unheard, c.gap.outruns = sources, outruns
 	}
 }
 

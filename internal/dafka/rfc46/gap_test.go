@@ -104,3 +104,68 @@ func TestOneStallStandsForAllPartitions(t *testing.T) {
 		t.Errorf("stalls %v", stalls)
 	}
 }
+
+func TestNodesCatchUpWithAFullProducerThatNeedsNoStore(t *testing.T) {
+	if delivered, stored, _ := followFullProducer(100); delivered < 10_000 || stored < 10_000 {
+		t.Errorf("of 20,000 records, %d are delivered and %d stored", delivered, stored)
+	}
+	if _, _, skips := followFullProducer(1); skips > 100 {
+		t.Errorf("%d skips behind a producer that no fetch can catch up with", skips)
+	}
+}
+
+// followFullProducer runs a producer that drops a record each millisecond, so its first one is gone before a fetch for it arrives.
+func followFullProducer(buffered int) (delivered, stored, skips int) {
+	c, w := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest}), NewWriter(startTime, WriterOptions{Address: "W"})
+	c.Subscribe(startTime, "t")
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MinAcks: NoAcks, MaxRecords: buffered})
+	var requests []Send
+	for at := time.Duration(0); at < 20*time.Second; at += time.Millisecond {
+		now := after(at)
+		_, _ = p.Publish(now, nil)
+		for i := range requests {
+			p.Handle(now, &requests[i].Message, "")
+		}
+		p.Tick(now)
+		p.Serve(100)
+		for _, s := range p.Drain() {
+			if at > time.Second {
+				c.Handle(now, &s.Message, nil, "P")
+				w.Handle(now, &s.Message, nil, "P")
+			}
+		}
+		c.Tick(now)
+		w.Tick(now)
+		ofConsumer, ofWriter := c.Drain(), w.Drain()
+		requests = slices.Concat(ofConsumer.Sends, ofWriter.Sends)
+		delivered, skips = delivered+len(ofConsumer.Deliveries), skips+len(ofConsumer.Skips)
+		for _, r := range ofWriter.Runs {
+			stored += len(r.Contents)
+		}
+	}
+	return delivered, stored, skips
+}
+
+func TestConsumerSkipsNothingThatAProducerAtRestStillHas(t *testing.T) {
+	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
+	c.Subscribe(startTime, "t")
+	c.Handle(startTime, record(Head, "t", "P", "t", 999), nil, "P")
+	var passed uint64
+	for at, start := time.Duration(0), uint64(100); at < 20*time.Second; at += 10 * time.Millisecond {
+		c.Tick(after(at))
+		e := c.Drain()
+		for _, s := range e.Skips {
+			passed, start = s.To, 200
+		}
+		for _, s := range slices.Clone(e.Sends) {
+			if s.Kind == Fetch && s.Sequence < start {
+				head := headOf("", "C", start)
+				head.Detail.Unstored = true
+				c.Handle(after(at), head, nil, "P")
+			}
+		}
+	}
+	if passed != 200 {
+		t.Errorf("the consumer has skipped to %d, want 200", passed)
+	}
+}
