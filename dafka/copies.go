@@ -36,6 +36,19 @@ type observedPartition struct {
 	holdings    map[string]rfc46.Holding // By the address of the store's reader.
 }
 
+// hasBranches reports whether two stores have different records with the same sequence number. Until one of them has moved its
+// branch to another partition, no record counts as a copy of another, because heads do not show where the branches part.
+func (p *observedPartition) hasBranches(live map[string]bool) bool {
+	for a, first := range p.holdings {
+		for b, second := range p.holdings {
+			if a != b && live[a] && live[b] && first.Contradicts(&second) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // observedStore is what a store's reader has said of itself.
 type observedStore struct {
 	id                 string
@@ -73,6 +86,9 @@ func (o *Observer) describeLocked(at Partition, p *observedPartition, live map[s
 	for x.Records > 0 && atLeast[x.Copies].Count() == x.Records {
 		x.Copies++
 	}
+	if p.hasBranches(live) {
+		x.Copies = min(x.Copies, 1)
+	}
 	return x
 }
 
@@ -83,9 +99,9 @@ func (o *Observer) Stores() []StoreInfo {
 	live := o.live()
 	stores := o.listStoresLocked(live)
 	for _, p := range o.partitions {
-		held := o.heldLocked(p, live)
+		held, hasBranches := o.heldLocked(p, live), p.hasBranches(live)
 		for i := range stores {
-			stores[i].count(p, held, stores)
+			stores[i].count(p, held, hasBranches, stores)
 		}
 	}
 	return stores
@@ -109,11 +125,11 @@ func (o *Observer) listStoresLocked(live map[string]bool) (stores []StoreInfo) {
 }
 
 // count adds one partition to the store's sums.
-func (s *StoreInfo) count(p *observedPartition, held map[string]rfc46.Ranges, all []StoreInfo) {
+func (s *StoreInfo) count(p *observedPartition, held map[string]rfc46.Ranges, hasBranches bool, all []StoreInfo) {
 	var missing rfc46.Ranges
 	only := held[s.ID]
 	for _, other := range all {
-		if missing = missing.Union(held[other.ID]); other.ID != s.ID && other.Verified {
+		if missing = missing.Union(held[other.ID]); other.ID != s.ID && other.Verified && !hasBranches {
 			only = only.Without(held[other.ID])
 		}
 	}

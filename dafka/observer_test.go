@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
@@ -49,4 +50,32 @@ func configWithoutTower() *Config {
 	c := DefaultConfig()
 	c.Beacon.Sub, c.Beacon.Pub, c.Beacon.Bind = []string{"tcp://127.0.0.1:1"}, []string{"tcp://127.0.0.1:1"}, "tcp://127.0.0.1:*"
 	return c
+}
+
+// A store keeps its branch for as long as it cannot move it, as with a full disk.
+func TestRecordsOfDifferentBranchesAreNoCopies(t *testing.T) {
+	first := rfc46.Epoch{ID: rfc46.ProducerEpochID(0, time.Time{}, "a")}
+	next := rfc46.Epoch{ID: rfc46.ProducerEpochID(first.ID, time.Time{}, "b"), Base: 15, Parent: first.ID}
+	other := rfc46.Epoch{ID: rfc46.ProducerEpochID(next.ID, time.Time{}, "c"), Base: 10, Parent: first.ID}
+	for name, c := range map[string]struct {
+		short, long rfc46.Epoch
+		only        uint64
+		copies      int
+	}{
+		"a store that lags":       {first, next, 0, 2},
+		"a shorter, older branch": {first, other, 13, 1},
+		"a shorter, newer branch": {other, next, 13, 1},
+	} {
+		o := &Observer{partitions: map[Partition]*observedPartition{}, stores: map[string]*observedStore{}}
+		for store, tip := range map[string]rfc46.Tip{"A": {Epoch: c.short, Last: 12}, "B": {Epoch: c.long, Last: 19}} {
+			o.headLocked(&rfc46.Message{Kind: rfc46.DirectHead, Sequence: tip.Last, Detail: &rfc46.Detail{Tips: []rfc46.Tip{tip}}}, store)
+		}
+		p, live := o.partitions[Partition{}], map[string]bool{"A": true, "B": true}
+		p.settled = 13
+		stores := []StoreInfo{{ID: "A", Verified: true}, {ID: "B", Verified: true}}
+		stores[0].count(p, o.heldLocked(p, live), p.hasBranches(live), stores)
+		if copies := o.describeLocked(Partition{}, p, live).Copies; stores[0].Only != c.only || copies != c.copies {
+			t.Errorf("%s: %d records only there and %d copies, want %d and %d", name, stores[0].Only, copies, c.only, c.copies)
+		}
+	}
 }

@@ -97,6 +97,20 @@ type Holding struct {
 // Held returns the records that the store can serve.
 func (h *Holding) Held() Ranges { return Span(h.Start, h.End).Without(h.Gaps) }
 
+// Contradicts reports whether a range of h provably ends in a record that another store has a different one for. Tips cannot
+// prove that if the other range has since gone on to a later epoch.
+func (h *Holding) Contradicts(other *Holding) bool {
+	held := other.Held()
+	for _, t := range h.Tips {
+		if r, ok := held.around(t.Last); ok {
+			if e := tipAt(other.Tips, r.To-1); t.ID.Contradicts(e.idAt(t.Last)) || t.ID.isAfter(e.ID) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // next returns the first record from sequence on that is neither deleted nor in a gap.
 func (h *Holding) next(sequence uint64) uint64 {
 	sequence = max(sequence, h.Start)
@@ -116,10 +130,10 @@ func (h *Holding) detail(store string, members Members) *Detail {
 	return &Detail{Store: store, Start: h.Start, Gaps: gaps, Tips: tips, IsPublisher: h.IsPublisher, Members: members}
 }
 
-// Holding returns what the sender of a head claims to have, without the time and the tips.
+// Holding returns what the sender of a head claims to have, without the time.
 func (m *Message) Holding() Holding {
 	if d := m.Detail; d != nil {
-		return Holding{Start: d.Start, End: m.Sequence + 1, Gaps: d.Gaps}
+		return Holding{Start: d.Start, End: m.Sequence + 1, Gaps: d.Gaps, Tips: d.Tips}
 	}
 	return Holding{Start: m.First, End: m.Sequence + 1}
 }
