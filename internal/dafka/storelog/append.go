@@ -142,11 +142,12 @@ func (l *Logs) checkRun(r *rfc46.Run) error {
 	return nil
 }
 
-// continuedBy returns the log that ends where a run begins, or nil.
+// continuedBy returns the log that ends where a run begins, or nil. A split may leave an empty log before its first offset. That one
+// takes no records, because their deletion by retention would look like a gap.
 func (l *Logs) continuedBy(r *rfc46.Run) *piece {
 	if p := l.find(r.Partition); p != nil {
 		for _, x := range p.pieces() {
-			if x.End() == model.Offset(r.First) && !x.abandoned {
+			if x.End() == model.Offset(r.First) && x.End() >= x.first && !x.abandoned {
 				return x
 			}
 		}

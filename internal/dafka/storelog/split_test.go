@@ -100,3 +100,21 @@ func TestRecordsThatATopicHasLostAreSetAside(t *testing.T) {
 		t.Errorf("%d partitions and the files %v: %v", len(h.logs.Partitions()), files, err)
 	}
 }
+
+// The second split empties the log that the first one has begun, and leaves it below its first offset.
+func TestRecordsThatExpireAfterASplitAreNoGap(t *testing.T) {
+	h, split := withEpoch(t, Options{Age: time.Hour}, rfc46.LeaderEpochID(3, 7))
+	split.From = 35
+	h.logs.Split([]rfc46.Split{split})
+	split.Range = rfc46.Range{From: 5, To: 35}
+	h.logs.Split([]rfc46.Split{split})
+	h.restart()
+	h.append(run(split.Partition, 5, 10))
+	for range 3 {
+		h.now = h.now.Add(2 * time.Hour)
+		h.logs.Tick()
+	}
+	if got := h.logs.Holding(split.Partition); got.Start != 15 || len(got.Gaps) > 0 {
+		t.Errorf("retention leaves %+v", got)
+	}
+}
