@@ -36,14 +36,12 @@ type observedPartition struct {
 	holdings    map[string]rfc46.Holding // By the address of the store's reader.
 }
 
-// hasBranches reports whether two stores have different records with the same sequence number. Until one of them has moved its
-// branch to another partition, no record counts as a copy of another, because heads do not show where the branches part.
+// hasBranches reports whether a store has other records than the rest, with the same sequence numbers. Until it has moved them to
+// another partition, no record counts as a copy of another.
 func (p *observedPartition) hasBranches(live map[string]bool) bool {
-	for a, first := range p.holdings {
-		for b, second := range p.holdings {
-			if a != b && live[a] && live[b] && first.Contradicts(&second) {
-				return true
-			}
+	for reader, h := range p.holdings {
+		if live[reader] && h.HasBranch {
+			return true
 		}
 	}
 	return false

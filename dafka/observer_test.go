@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
@@ -54,22 +53,17 @@ func configWithoutTower() *Config {
 
 // A store keeps its branch for as long as it cannot move it, as with a full disk.
 func TestRecordsOfDifferentBranchesAreNoCopies(t *testing.T) {
-	first := rfc46.Epoch{ID: rfc46.ProducerEpochID(0, time.Time{}, "a")}
-	next := rfc46.Epoch{ID: rfc46.ProducerEpochID(first.ID, time.Time{}, "b"), Base: 15, Parent: first.ID}
-	other := rfc46.Epoch{ID: rfc46.ProducerEpochID(next.ID, time.Time{}, "c"), Base: 10, Parent: first.ID}
 	for name, c := range map[string]struct {
-		short, long rfc46.Epoch
-		only        uint64
-		copies      int
+		hasBranch bool
+		only      uint64
+		copies    int
 	}{
-		"a store that lags":       {first, next, 0, 2},
-		"a shorter, older branch": {first, other, 13, 1},
-		"a shorter, newer branch": {other, next, 13, 1},
+		"a store that lags": {false, 0, 2},
+		"a branch":          {true, 13, 1},
 	} {
 		o := &Observer{partitions: map[Partition]*observedPartition{}, stores: map[string]*observedStore{}}
-		for store, tip := range map[string]rfc46.Tip{"A": {Epoch: c.short, Last: 12}, "B": {Epoch: c.long, Last: 19}} {
-			o.headLocked(&rfc46.Message{Kind: rfc46.DirectHead, Sequence: tip.Last, Detail: &rfc46.Detail{Tips: []rfc46.Tip{tip}}}, store)
-		}
+		o.headLocked(&rfc46.Message{Kind: rfc46.DirectHead, Sequence: 12, Detail: &rfc46.Detail{HasBranch: c.hasBranch}}, "A")
+		o.headLocked(&rfc46.Message{Kind: rfc46.DirectHead, Sequence: 19, Detail: &rfc46.Detail{}}, "B")
 		p, live := o.partitions[Partition{}], map[string]bool{"A": true, "B": true}
 		p.settled = 13
 		stores := []StoreInfo{{ID: "A", Verified: true}, {ID: "B", Verified: true}}

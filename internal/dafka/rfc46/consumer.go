@@ -118,6 +118,7 @@ type trackedPartition struct {
 
 	history    History
 	noEpochEnd uint64  // One past the last record that was delivered without an epoch.
+	skipped    Range   // The records that were skipped since the last delivery.
 	missed     *missed // Nil unless it is fetching the records of another branch.
 }
 
@@ -263,7 +264,7 @@ func (c *Consumer) record(now time.Time, m *Message, content []byte) {
 
 func (c *Consumer) deliver(f *trackedPartition, m *Message, content []byte) {
 	c.out.Deliveries = append(c.out.Deliveries, Delivery{f.Partition, m.Sequence, m.Epoch, content})
-	if m.Epoch.ID != 0 {
+	if f.skipped = (Range{}); m.Epoch.ID != 0 {
 		f.history = f.history.Add(m.Epoch, m.Sequence)
 	} else {
 		f.noEpochEnd = m.Sequence + 1
@@ -289,6 +290,7 @@ func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 	if c.hasResponse = c.hasResponse || isStore; f.missed != nil {
 		c.noteSource(now, &f.missed.cursor, m, isStore)
 	}
+	c.undoSkip(f, m)
 	if c.follows(now, f, m) {
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
@@ -348,6 +350,8 @@ func (c *Consumer) Tick(now time.Time) {
 	c.tick(now, func(cur *cursor, to uint64) {
 		if cur.bounded {
 			to = min(to, cur.end)
+		} else {
+			c.known[cur.Partition].noteSkip(to)
 		}
 		c.out.Skips = append(c.out.Skips, Skip{Partition: cur.Partition, From: cur.next, To: to})
 	})

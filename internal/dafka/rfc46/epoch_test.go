@@ -96,6 +96,23 @@ func TestConsumerFetchesWhatItHasMissed(t *testing.T) {
 	}
 }
 
+func TestConsumerGetsNewRecordsAtTheNumbersThatItHasJustSkipped(t *testing.T) {
+	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
+	c.Subscribe(startTime, "t")
+	for at := time.Duration(0); len(c.Drain().Skips) == 0; at += time.Second {
+		expired := record(DirectHead, "C", "P", "t", 19)
+		expired.Detail = &Detail{Store: "A", Start: 20}
+		c.Handle(after(at), expired, nil, "RA")
+		c.Tick(after(at + time.Second))
+	}
+	head := record(DirectHead, "C", "P", "t", 4)
+	head.Detail = &Detail{Store: "B", Tips: []Tip{{Epoch{ID: producerEpochBit | 1}, 4}}}
+	c.Handle(after(time.Minute), head, nil, "RB")
+	if sends := c.Drain().Sends; len(sends) != 1 || sends[0].Kind != Fetch || sends[0].Sequence != 0 {
+		t.Errorf("the consumer sends %v", showAll(sends))
+	}
+}
+
 // lineage is a store's log of one branch, from a sequence number on.
 type lineage struct {
 	Range
@@ -130,6 +147,7 @@ func TestStoreWithTheShorterBranchSplits(t *testing.T) {
 		"the same branch":           {lineage{Range{0, 22}, a}, lineage{Range{0, 30}, a}, nil},
 		"the longer branch":         {lineage{Range{0, 31}, a}, lineage{Range{0, 30}, b}, nil},
 		"the shorter branch":        {lineage{Range{0, 30}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 30}, a2.ID, false}}},
+		"a full store":              {lineage{Range{0, 22}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 22}, a1.ID, false}}},
 		"a tie":                     {lineage{Range{0, 30}, b}, lineage{Range{0, 30}, a}, []Split{{p, Range{10, 30}, b2.ID, false}}},
 		"the other lacks the fork":  {lineage{Range{0, 30}, a}, lineage{Range{28, 31}, b}, []Split{{p, Range{27, 30}, a2.ID, true}}},
 		"no common record":          {lineage{Range{0, 15}, b}, lineage{Range{26, 30}, a}, []Split{{p, Range{10, 15}, b1.ID, false}}},
@@ -137,6 +155,7 @@ func TestStoreWithTheShorterBranchSplits(t *testing.T) {
 	} {
 		w := NewWriter(startTime, WriterOptions{Address: "A", Log: c.own})
 		w.Stored(startTime, p, c.own.Holding(p))
+		w.SetFull(true) // Otherwise a fetched record would show the other branch.
 		head := record(DirectHead, "A", "P", "t", c.other.To-1)
 		head.Detail = new(c.other.Holding(p)).detail("B", nil)
 		var got []Split
@@ -148,7 +167,9 @@ func TestStoreWithTheShorterBranchSplits(t *testing.T) {
 			if at < 0 {
 				break
 			}
-			head.Kind, head.Detail.Tips = EpochOf, []Tip{{c.other.EpochAt(p, e.Sends[at].Sequence), e.Sends[at].Sequence}}
+			// A node of a cluster responds that has no later record.
+			head.Kind, head.Sequence = EpochOf, e.Sends[at].Sequence
+			head.Detail.Tips = []Tip{{c.other.EpochAt(p, head.Sequence), head.Sequence}}
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)

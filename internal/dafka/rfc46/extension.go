@@ -27,6 +27,8 @@ type Detail struct {
 	Unverified bool
 	// IsPublisher says that the sender leads the published partition, and knows its cluster's controller.
 	IsPublisher bool
+	// HasBranch says that a store has failed to give up a branch, so other stores' records are no copies of its own.
+	HasBranch bool
 	// Members are the stores that the sender knows. A store's head has them only with Gaps.
 	Members Members
 }
@@ -39,6 +41,7 @@ const (
 	flagTips
 	// flagOnlyEpoch saves a record its Detail. The empty fields are there for the nodes that know no epochs.
 	flagOnlyEpoch
+	flagBranch
 )
 
 func (m *Message) isExtended() bool { return m.Age != 0 || m.Detail != nil || m.Epoch.ID != 0 }
@@ -61,7 +64,8 @@ func (m *Message) appendExtension(dst []byte) []byte {
 	if d == nil {
 		d, flags = &Detail{}, flags|flagOnlyEpoch
 	}
-	flags |= flagIf(d.Unstored, flagUnstored) | flagIf(d.Unverified, flagUnverified) | flagIf(d.IsPublisher, flagPublisher) | flagIf(len(d.Tips) > 0, flagTips)
+	flags |= flagIf(d.Unstored, flagUnstored) | flagIf(d.Unverified, flagUnverified) | flagIf(d.IsPublisher, flagPublisher)
+	flags |= flagIf(d.HasBranch, flagBranch) | flagIf(len(d.Tips) > 0, flagTips)
 	dst = appendName(dst, d.Store)
 	for _, n := range [...]uint64{flags, d.Start, uint64(d.ReleasedAge), uint64(len(d.Gaps))} {
 		dst = binary.AppendUvarint(dst, n)
@@ -101,7 +105,7 @@ func (m *Message) parseExtension(b []byte) error {
 	}
 	store, flags := v.name(), v.next(0, MaxSequence)
 	d := Detail{Store: store, Unstored: flags&flagUnstored != 0, Unverified: flags&flagUnverified != 0, IsPublisher: flags&flagPublisher != 0}
-	d.Start = v.next(0, m.Sequence+1)
+	d.HasBranch, d.Start = flags&flagBranch != 0, v.next(0, m.Sequence+1)
 	d.ReleasedAge = Age(v.next(0, uint64(maxAge)))
 	for n, least := v.next(0, maxGaps), d.Start; n > 0 && v.err == nil; n-- {
 		from := v.next(least, m.Sequence)

@@ -88,28 +88,14 @@ type Holding struct {
 	Gaps Ranges
 	// Tips are the last records of the held ranges, in order, except for those without an epoch.
 	Tips []Tip
-	// IsPublisher is the value of [Detail.IsPublisher].
-	IsPublisher bool
+	// IsPublisher and HasBranch are those of a [Detail].
+	IsPublisher, HasBranch bool
 	// Time is when the last record arrived in the mesh's stores, or later. It is zero if that is unknown.
 	Time time.Time
 }
 
 // Held returns the records that the store can serve.
 func (h *Holding) Held() Ranges { return Span(h.Start, h.End).Without(h.Gaps) }
-
-// Contradicts reports whether a range of h provably ends in a record that another store has a different one for. Tips cannot
-// prove that if the other range has since gone on to a later epoch.
-func (h *Holding) Contradicts(other *Holding) bool {
-	held := other.Held()
-	for _, t := range h.Tips {
-		if r, ok := held.around(t.Last); ok {
-			if e := tipAt(other.Tips, r.To-1); t.ID.Contradicts(e.idAt(t.Last)) || t.ID.isAfter(e.ID) {
-				return true
-			}
-		}
-	}
-	return false
-}
 
 // next returns the first record from sequence on that is neither deleted nor in a gap.
 func (h *Holding) next(sequence uint64) uint64 {
@@ -127,13 +113,13 @@ func (h *Holding) detail(store string, members Members) *Detail {
 		gaps = gaps.Union(Span(gaps[maxGaps-1].From, gaps[len(gaps)-1].To))
 		tips = slices.DeleteFunc(slices.Clone(tips), func(t Tip) bool { _, isHidden := gaps.around(t.Last); return isHidden })
 	}
-	return &Detail{Store: store, Start: h.Start, Gaps: gaps, Tips: tips, IsPublisher: h.IsPublisher, Members: members}
+	return &Detail{Store: store, Start: h.Start, Gaps: gaps, Tips: tips, IsPublisher: h.IsPublisher, HasBranch: h.HasBranch, Members: members}
 }
 
-// Holding returns what the sender of a head claims to have, without the time.
+// Holding returns what the sender of a head claims to have, without the time and the tips.
 func (m *Message) Holding() Holding {
 	if d := m.Detail; d != nil {
-		return Holding{Start: d.Start, End: m.Sequence + 1, Gaps: d.Gaps, Tips: d.Tips}
+		return Holding{Start: d.Start, End: m.Sequence + 1, Gaps: d.Gaps, HasBranch: d.HasBranch}
 	}
 	return Holding{Start: m.First, End: m.Sequence + 1}
 }

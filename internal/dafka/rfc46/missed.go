@@ -63,6 +63,22 @@ func (f *trackedPartition) hasGoneBack(m *Message) bool {
 	return isNew && m.Sequence < f.next && len(f.history) > 0 && f.history.end(m.Epoch.ID) <= m.Sequence
 }
 
+func (f *trackedPartition) noteSkip(to uint64) {
+	if f.skipped.To != f.next || f.skipped.To == 0 {
+		f.skipped.From = f.next
+	}
+	f.skipped.To = to
+}
+
+// undoSkip returns to the records that were skipped last, if a store offers one with an epoch. It may be of a new branch, and the
+// history has nothing that it could contradict. No record was delivered after them, so the order holds.
+func (c *Consumer) undoSkip(f *trackedPartition, head *Message) {
+	if s := f.skipped; s.To == f.next && head.Detail != nil && slices.ContainsFunc(head.Detail.Tips, func(t Tip) bool { return s.From <= t.Last && t.Last < s.To }) {
+		c.stopFetch(&f.cursor)
+		f.next, f.skipped = s.From, Range{}
+	}
+}
+
 func (c *Consumer) precedesSubscription(now time.Time, f *trackedPartition, age Age) bool {
 	return c.opts.Reset != Earliest && age.duration() > elapsed(c.since(f.Subject), now)
 }

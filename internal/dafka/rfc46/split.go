@@ -101,7 +101,7 @@ func (w *Writer) fits(now time.Time, p *writerPartition, c *cursor, e Epoch) boo
 // askEpoch asks the stores for the epoch of a record. The requests that several messages cause are sent once.
 func (w *Writer) askEpoch(now time.Time, p *writerPartition, sequence uint64) {
 	if sequence != p.asked.Sequence || now.Sub(p.asked.Time) >= w.retry {
-		p.asked = Mark{sequence, now}
+		p.asked, p.yieldsTo = Mark{sequence, now}, ""
 		w.sends = append(w.sends, Send{Message: Message{Kind: GetEpoch, Topic: p.address, Address: w.self, Subject: p.subject, Sequence: sequence}})
 	}
 }
@@ -118,12 +118,15 @@ func (w *Writer) compare(now time.Time, p *writerPartition, m *Message) {
 		other, ok := theirRanges.around(t.Last)
 		for _, own := range ourRanges {
 			switch {
-			case !ok || own.From > t.Last || p.isSplitting || !w.yields(own, other, t, d):
+			case !ok || own.From > t.Last || p.isSplitting || !w.yields(p, own, other, t, m):
 			case own.To < other.From:
 				w.splitLaterEpochs(now, p, Tip{tipAt(ours.Tips, own.To-1), own.To - 1}, own.From, t.ID)
 			case t.Base <= own.To:
-				w.findSplit(now, p, Tip{tipAt(ours.Tips, own.To-1), own.To - 1}, own.From, t, other.From)
-			case w.opts.AppendsOnly && own.To < ours.End && m.Kind != EpochOf: // No fetch compares the records before its gaps.
+				if at, isNeeded := w.findSplit(now, p, Tip{tipAt(ours.Tips, own.To-1), own.To - 1}, own.From, t, other.From); isNeeded {
+					w.askEpoch(now, p, at)
+					p.yieldsTo = d.Store
+				}
+			case (w.paused || w.opts.AppendsOnly && own.To < ours.End) && m.Kind != EpochOf: // No fetch compares the two.
 				w.askEpoch(now, p, own.To)
 			}
 		}
@@ -131,22 +134,26 @@ func (w *Writer) compare(now time.Time, p *writerPartition, m *Message) {
 }
 
 // yields reports whether another store's range takes precedence over the writer's.
-func (w *Writer) yields(own, other Range, t Tip, sender *Detail) bool {
-	if t.ID.isLeaderEpoch() {
+func (w *Writer) yields(p *writerPartition, own, other Range, t Tip, m *Message) bool {
+	switch sender := m.Detail; {
+	case t.ID.isLeaderEpoch():
 		return sender.IsPublisher
+	case m.Kind == EpochOf && sender.Store == p.yieldsTo && t.Last == p.asked.Sequence:
+		return true // The node of a cluster that has the earlier records need not know where the range ends.
+	default:
+		return other.To > own.To || other.To == own.To && sender.Store > w.opts.Store
 	}
-	return other.To > own.To || other.To == own.To && sender.Store > w.opts.Store
 }
 
-// findSplit goes back through the epochs of two ranges until they agree. If it needs an earlier epoch of the other range, it asks
-// for that, and the response continues the search.
-func (w *Writer) findSplit(now time.Time, p *writerPartition, own Tip, ownFrom uint64, other Tip, otherFrom uint64) {
+// findSplit goes back through the epochs of two ranges until they agree. If it needs the epoch of an earlier record of the other
+// range, it returns that record. The response continues the search.
+func (w *Writer) findSplit(now time.Time, p *writerPartition, own Tip, ownFrom uint64, other Tip, otherFrom uint64) (record uint64, isNeeded bool) {
 	e, at := own.Epoch, min(own.Last, other.Last)
 	if e.ID == 0 || at < e.Base {
 		e = w.opts.Log.EpochAt(p.Partition, at)
 	}
 	if !e.ID.Contradicts(other.idAt(at)) {
-		return
+		return 0, false
 	}
 	split := Split{Partition: p.Partition, Range: Range{at, own.Last + 1}, Tip: cmp.Or(own.ID, e.ID), IsPartial: true}
 	for at >= other.Base {
@@ -166,10 +173,10 @@ func (w *Writer) findSplit(now time.Time, p *writerPartition, own Tip, ownFrom u
 		}
 	}
 	if split.IsPartial && at < other.Base && at >= max(ownFrom, otherFrom) {
-		w.askEpoch(now, p, at)
-		return
+		return at, true
 	}
 	w.split(now, p, split)
+	return 0, false
 }
 
 // splitLaterEpochs splits off the epochs of a range that began after another store's, although that store's records come later.

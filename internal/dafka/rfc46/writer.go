@@ -150,7 +150,8 @@ type writerPartition struct {
 	otherStoreEnd uint64
 	// trustsProducer is set if the producer's responses are accepted because no store responded.
 	trustsProducer bool
-	asked          Mark // The last GET-EPOCH.
+	asked          Mark   // The last GET-EPOCH.
+	yieldsTo       string // The store whose longer branch made the writer ask, if any.
 	dropped        dropped
 	isSplitting    bool // The outcome of a Split is not known yet, so no record is taken.
 }

@@ -20,6 +20,7 @@ type consumer struct {
 	subscribedAt time.Time // By the simulation's clock.
 	since        map[string]time.Time
 	next         map[rfc46.Partition]uint64
+	skipped      map[rfc46.Partition]rfc46.Ranges
 	histories    map[rfc46.Partition]rfc46.History
 	got          map[record]bool
 	delivered    map[string]bool // After a rollback, a record may also come with another epoch, or in a branch.
@@ -30,6 +31,7 @@ type consumer struct {
 func (w *simulation) addConsumer(reset rfc46.Reset, topic string) *consumer {
 	c := &consumer{w: w, clock: w.newClock(), reset: reset, topic: topic, subscribedAt: w.now, next: map[rfc46.Partition]uint64{}, got: map[record]bool{}}
 	c.histories, c.delivered = map[rfc46.Partition]rfc46.History{}, map[string]bool{}
+	c.skipped = map[rfc46.Partition]rfc46.Ranges{}
 	c.since, c.destroyed = map[string]time.Time{topic: c.clock()}, map[record]bool{}
 	w.consumers = append(w.consumers, c)
 	c.start()
@@ -83,9 +85,7 @@ func (c *consumer) drain() {
 				c.destroyed[r] = true
 			}
 		}
-		if _, hasBegun := c.next[s.Partition]; (hasBegun || c.reset == rfc46.Earliest) && !c.w.rolledBack[s.Address] {
-			c.advance(s.Partition, s.From, s.To)
-		}
+		c.skipped[s.Partition] = c.skipped[s.Partition].Union(rfc46.Span(s.From, s.To))
 	}
 	for _, d := range out.Deliveries {
 		r := newRecord(d.Partition, d.Sequence, d.Content)
@@ -101,22 +101,23 @@ func (c *consumer) drain() {
 		}
 		c.got[r], c.delivered[key] = true, true
 		c.histories[d.Partition] = c.histories[d.Partition].Add(d.Epoch, d.Sequence)
-		c.advance(d.Partition, d.Sequence, d.Sequence+1)
+		c.advance(d.Partition, d.Sequence)
 	}
 }
 
 func (c *consumer) wants(r record) bool { return c.topic == "" || c.topic == r.Subject }
 
 // advance verifies that the consumer passes records only with a report, and keeps their order, unless the partition has branches.
-func (c *consumer) advance(p rfc46.Partition, from, to uint64) {
+func (c *consumer) advance(p rfc46.Partition, sequence uint64) {
 	next, known := c.next[p]
 	if !known {
 		_, next = p.Origin()
 	}
-	if to <= from || from != next && (known || c.reset == rfc46.Earliest) && !c.w.rolledBack[p.Address] {
-		c.w.fatalf("%v: %s goes from %d to %d after %d", p, c.node.address, from, to, next)
+	isInOrder := sequence >= next && len(rfc46.Span(next, sequence).Without(c.skipped[p])) == 0
+	if !isInOrder && (known || c.reset == rfc46.Earliest) && !c.w.rolledBack[p.Address] {
+		c.w.fatalf("%v: %s gets %d instead of %d", p, c.node.address, sequence, next)
 	}
-	c.next[p] = to
+	c.next[p] = sequence + 1
 }
 
 // check returns an error if a record is due to the consumer but has not arrived.

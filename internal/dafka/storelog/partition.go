@@ -18,11 +18,12 @@ type Partition struct {
 	// Number is that of the partition's first log.
 	Number int
 
-	holding atomic.Pointer[rfc46.Holding]
-	used    atomic.Bool // Set if used since the last sweep.
-	damaged atomic.Bool // A log may have damaged bytes.
-	due     time.Time   // Next retention check; owned by Maintain.
-	mu      struct {
+	holding   atomic.Pointer[rfc46.Holding]
+	used      atomic.Bool // Set if used since the last sweep.
+	damaged   atomic.Bool // A log may have damaged bytes.
+	hasBranch atomic.Bool // The last split has failed.
+	due       time.Time   // Next retention check; owned by Maintain.
+	mu        struct {
 		lockorder.Mutex[lockorder.Store]
 		pieces []*piece // Replaced, never modified.
 	}
@@ -133,7 +134,7 @@ func (p *Partition) forgetFrom(x *piece, end model.Offset) {
 func (p *Partition) updateHolding(read map[uint64]rfc46.Epoch) (unread []uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var h rfc46.Holding
+	h := rfc46.Holding{HasBranch: p.hasBranch.Load()}
 	var held rfc46.Ranges
 	for _, x := range p.mu.pieces {
 		held = held.Union(x.held()) // If retention deletes more meanwhile, Start covers that.

@@ -19,18 +19,20 @@ func (l *Logs) Split(splits []rfc46.Split) {
 	for i := range splits {
 		s := &splits[i]
 		l.appender.split = append(l.appender.split, s.Partition)
-		if err := l.split(s); err != nil && l.opts.Now().Sub(l.appender.splitLoggedAt) >= errorLogInterval {
+		p := l.find(s.Partition)
+		if p == nil {
+			continue
+		}
+		err := l.split(p, s)
+		p.hasBranch.Store(err != nil)
+		if l.changed(p); err != nil && l.opts.Now().Sub(l.appender.splitLoggedAt) >= errorLogInterval {
 			l.appender.splitLoggedAt = l.opts.Now()
 			l.opts.Log.Error("cannot give up a branch, not storing further records of its partition", "topic", s.Subject, "producer", s.Address, "from", s.From, "err", err)
 		}
 	}
 }
 
-func (l *Logs) split(s *rfc46.Split) error {
-	p := l.find(s.Partition)
-	if p == nil {
-		return nil
-	}
+func (l *Logs) split(p *Partition, s *rfc46.Split) error {
 	pieces, removed := p.piecesFrom(s.Range)
 	why := commitlog.ReasonSuperseded
 	for _, r := range removed {
@@ -46,7 +48,6 @@ func (l *Logs) split(s *rfc46.Split) error {
 			return err
 		}
 	}
-	defer l.changed(p)
 	l.touch(p)
 	for _, x := range pieces {
 		err := x.Truncate(model.Offset(s.From), why)

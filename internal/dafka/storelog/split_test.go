@@ -88,7 +88,9 @@ func TestSplitTruncatesNothingThatItCannotCopy(t *testing.T) {
 	})
 	h.restart()
 	h.logs.Split([]rfc46.Split{split})
-	h.expect(split.Partition, 0, 0, 40)
+	if h.expect(split.Partition, 0, 0, 40); !h.logs.Holding(split.Partition).HasBranch {
+		t.Error("the store does not say that it has a branch")
+	}
 }
 
 func TestRecordsThatATopicHasLostAreSetAside(t *testing.T) {
