@@ -60,7 +60,8 @@ type Topic struct {
 
 	DeadLetters bool // errors.deadletterqueue.group.enable
 
-	Dafka bool // dafka.producers is not empty: only Dafka producers write to the topic
+	Dafka        bool // dafka.producers is not empty: only Dafka producers write to the topic
+	DafkaPublish bool // dafka.publish
 }
 
 // SchemaValidation says which produced records are checked against the schema registry. The zero value checks none.
@@ -207,7 +208,7 @@ func ResolveTopic(b *Broker, overrides map[string]string) (Topic, error) {
 		ThrottledLeaders:   strings.Join(v.list("leader.replication.throttled.replicas"), ","),
 		ThrottledFollowers: strings.Join(v.list("follower.replication.throttled.replicas"), ","),
 
-		Dafka: len(v.list(DafkaProducers)) > 0,
+		Dafka: len(v.list(DafkaProducers)) > 0, DafkaPublish: v.bool(dafkaPublish),
 	}
 	if v.bool(remoteStorageEnable) { // The broker's default policy may have become compact since the topic was validated.
 		t.Tiering, t.Compact = v.tiering(), false

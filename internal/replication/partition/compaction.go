@@ -86,6 +86,7 @@ func (p *Partition) Clean(ctx context.Context, now time.Time, d Dirt, recoveryPo
 		CleanScope: scope, HighWatermark: committed, Now: now, DeleteRetention: p.config.Load().DeleteRetention,
 		RemovalLimit: func() model.Offset { return p.tombstoneRemovalLimit(now) },
 		Producers:    p.lastBatches, Map: t.Map, BufferBytes: t.BufferBytes, Pace: t.Pace, HasSpace: t.Space, KeysRequired: t.KeysRequired,
+		KeepsEpochBounds: p.config.Load().DafkaPublish, // The mesh finds where two branches part by going from epoch to epoch.
 	}
 	if d.removal != nil {
 		o.Remove = d.removal.ranges

@@ -71,6 +71,9 @@ type CleanOptions struct {
 	// KeysRequired makes the pass fail with ErrNoKey on a record without a key. Otherwise such records are removed,
 	// as in Kafka.
 	KeysRequired bool
+	// KeepsEpochBounds keeps the first and the last batch of each leader epoch even if they are empty. Any replica's batches then
+	// show where an epoch began, and which one it followed.
+	KeepsEpochBounds bool
 	// Remove, if not nil, makes the pass remove only the records at these offsets, instead of compacting by key. Such a
 	// pass does not advance the first dirty offset.
 	Remove OffsetRanges
@@ -163,6 +166,7 @@ type cleanPass struct {
 	filtered  []byte
 	txns      *cleanTxns
 	producers map[model.ProducerID]LastBatch
+	epochs    epochHistory      // Nil without KeepsEpochBounds.
 	times     clustertime.Times // When the pass began.
 }
 
@@ -174,6 +178,9 @@ func (c Cleaner) newPass(o CleanOptions) (*cleanPass, error) {
 	p := &cleanPass{times: c.log.opts.Clock.Or(o.Now), rewriter: r, o: o, cleanedTo: o.From}
 	p.o.From, p.o.Limit = max(o.From, r.segments[0].base), r.limit
 	p.result.End = p.o.From
+	if o.KeepsEpochBounds {
+		p.epochs = c.log.epochHistory()
+	}
 	return p, nil
 }
 

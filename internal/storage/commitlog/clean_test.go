@@ -321,6 +321,20 @@ func TestCleanKeepsBatchAtHighWatermark(t *testing.T) {
 	expectContents(t, l, "2:b=1")
 }
 
+func TestCleanKeepsEpochBoundsIfAsked(t *testing.T) {
+	l := mustOpen(t, vfs.NewMem(), Options{})
+	for _, epoch := range []model.Epoch{0, 0, 0, 2, 3, 3, 3} {
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a=1"), epoch)
+	}
+	seal(t, l)
+	for range 2 {
+		mustClean(t, l, func(o *CleanOptions) { o.KeepsEpochBounds = true })
+		expectContents(t, l, "[0,1) [2,3) [3,4) [4,5) 6:a=1")
+	}
+	mustClean(t, l)
+	expectContents(t, l, "6:a=1")
+}
+
 // An infinite delete.retention.ms sets no delete horizon.
 func TestInfiniteRetentionSetsNoDeleteHorizon(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})

@@ -71,7 +71,7 @@ func (p *cleanPass) isObsolete(b record.Batch) (bool, error) {
 
 // mustKeep reports whether a batch is retained even when it is empty. That applies to two kinds of batches. A producer's
 // last batch holds the producer's sequence number or, if it is a marker, the producer's epoch. The batch that ends at
-// the high watermark shows how far the log extends.
+// the high watermark shows how far the log extends. [CleanOptions.KeepsEpochBounds] adds a third kind.
 func (p *cleanPass) mustKeep(b record.Batch) bool {
 	if last, ok := p.producers[b.ProducerID()]; ok {
 		isLastDataBatch := last.Offset >= 0 && b.LastOffset() == last.Offset
@@ -80,7 +80,7 @@ func (p *cleanPass) mustKeep(b record.Batch) bool {
 			return true
 		}
 	}
-	return b.End() == p.o.HighWatermark
+	return b.End() == p.o.HighWatermark || p.epochs.at(b.BaseOffset()-1) != p.epochs.at(b.End())
 }
 
 // keepRecord reports whether a record is retained. set means that the record's batch has a delete horizon, and due
