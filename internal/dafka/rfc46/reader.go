@@ -16,6 +16,8 @@ type ReaderOptions struct {
 	Store string
 	// IsEnd, if set, reports whether the store has no record from end on. Another node of a cluster may have more.
 	IsEnd func(p Partition, end uint64) bool
+	// MayBeDeposed, if set, overrides [Holding.IsPublisher] at the time of each head, because a paused node has old holdings.
+	MayBeDeposed func() bool
 	// MaxRequesters limits pending fetches and, separately, pending head requests (default 4096). Further requests are
 	// dropped, and the requester retries.
 	MaxRequesters int
@@ -278,6 +280,9 @@ func (r *Reader) head(requester []byte, h *readerPartition, from uint64) {
 	}
 	if m.First = h.Start; h.next(from) > from {
 		m.First = h.next(from)
+	}
+	if h.IsPublisher && r.opts.MayBeDeposed != nil && r.opts.MayBeDeposed() {
+		m.Detail.IsPublisher = false
 	}
 	if len(h.Gaps) > 0 {
 		m.Detail.Members = r.members
