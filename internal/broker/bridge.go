@@ -39,7 +39,7 @@ func (b *Broker) startBridge() error {
 		ClusterID: b.ClusterID(), ToController: b.requestDafkaPartitions, Allows: b.allowsMesh, IsUnwritten: b.isUnwritten,
 		MaxPartitions: b.config.Dafka.MaxPartitions, Now: b.opts.Now, Clock: b.time.Times, Log: b.log("bridge"),
 		Members:       &mesh.MembersFile{FS: b.dirs.Metadata.FS(), Dir: b.dirs.Metadata.Path(), Log: b.log("bridge")},
-		HasController: func() bool { return b.quorum.Status().Leader != model.NoNode },
+		HasController: b.hasController,
 	}, b.quorum.Image())
 	if err != nil {
 		return fmt.Errorf("dafka: %w", err)
@@ -51,6 +51,12 @@ func (b *Broker) startBridge() error {
 	b.publishing.Unlock()
 	x.Publish(nil, b.quorum.Image()) // The image may have changed since Start.
 	return nil
+}
+
+// hasController implements [bridge.Options.HasController]. A node that was paused still knows a controller, but has lost its lease.
+func (b *Broker) hasController() bool {
+	gate := b.member.Gate
+	return b.quorum.Status().Leader != model.NoNode && !gate.State().IsIsolated(gate.Now())
 }
 
 // assignDafkaPartitions serves a bridge's request on the active controller.

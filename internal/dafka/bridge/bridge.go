@@ -33,7 +33,7 @@ type Options struct {
 	// ClusterID identifies the store that the cluster's bridges form together.
 	ClusterID string
 	Members   *mesh.MembersFile
-	// HasController reports whether the node knows an active controller. Otherwise its metadata may be old.
+	// HasController reports whether the node knows an active controller, and has its lease and session. Otherwise its metadata may be old.
 	HasController func() bool
 	// ToController has the active controller's [Assigner] serve a request.
 	ToController func(ctx context.Context, request []byte) ([]byte, error)

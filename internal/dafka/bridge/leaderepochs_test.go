@@ -118,10 +118,10 @@ func TestOnlyANodeWithAControllerIsThePublisher(t *testing.T) {
 	if _, err := p.replica.Append(batch(t, record.BuilderOptions{}, "a"), true, now); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []bool{true, false} {
+	b.currentTable().loadTips(p)
+	b.reader.updateHolding(p)
+	for _, want := range []bool{true, false, true} {
 		b.opts.HasController = func() bool { return want }
-		b.currentTable().loadTips(p)
-		b.reader.updateHolding(p)
 		m := b.reader.Machine
 		m.Handle(&rfc46.Message{Kind: rfc46.GetHeads, Address: []byte("C")})
 		m.ServeHeads(10)

@@ -21,7 +21,9 @@ type reader struct {
 
 func newReader(b *Bridge, address, writer string) *reader {
 	r := &reader{bridge: b, table: &table{}}
-	r.FetchServer = mesh.NewFetchServer(rfc46.NewReader(rfc46.ReaderOptions{Address: address, Writer: writer, Store: b.opts.ClusterID, IsEnd: r.isEndLocked}))
+	r.FetchServer = mesh.NewFetchServer(rfc46.NewReader(rfc46.ReaderOptions{
+		Address: address, Writer: writer, Store: b.opts.ClusterID, IsEnd: r.isEndLocked, MayBeDeposed: func() bool { return !b.opts.HasController() },
+	}))
 	return r
 }
 
@@ -56,12 +58,11 @@ func (r *reader) applyTable(t *table) {
 
 // updateHolding updates what this node announces under a partition's address.
 func (r *reader) updateHolding(changed *meshPartition) {
-	hasController := changed.published && r.bridge.opts.HasController()
 	r.Lock()
 	defer r.Unlock()
 	if p := r.table.byPartition[changed.Partition]; p != nil && (p.mayRead || p.isStored()) {
 		h := r.table.holding(p, (*meshPartition).cachedEpochAt)
-		h.IsPublisher = p.published && hasController
+		h.IsPublisher = p.published
 		if r.Machine.SetHolding(p.Partition, h); !p.mayRead {
 			r.Machine.Hide(p.Partition)
 		}

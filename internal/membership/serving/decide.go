@@ -153,7 +153,7 @@ func (v View) readLatest(p *metadata.Partition, age time.Duration) Answer {
 	switch {
 	case p.SteppingDown && slices.Contains(p.Demoted, v.Self) && v.follows(demotedRedirectsReads):
 		return Redirect
-	case !v.isIsolated(v.Now):
+	case !v.IsIsolated(v.Now):
 		return Serve
 	case v.lacksFollower(p, v.followerTimeout()):
 		return Redirect
@@ -167,7 +167,7 @@ func (v View) readLatest(p *metadata.Partition, age time.Duration) Answer {
 // isDeserted reports whether the clients of an isolated leader had better look for another. A successor takes all followers
 // with it, so the silence of all counts sooner than that of one.
 func (v View) isDeserted(p *metadata.Partition) bool {
-	if !v.isIsolated(v.Now) {
+	if !v.IsIsolated(v.Now) {
 		return false
 	}
 	follows := func(id model.NodeID) bool { return v.Now-v.Peers.Contact(id).FollowedAt <= v.silenceTimeout() }
@@ -176,7 +176,7 @@ func (v View) isDeserted(p *metadata.Partition) bool {
 
 // hasLostLeader reports whether a follower may have left the ISR without learning of it.
 func (v View) hasLostLeader(p *metadata.Partition) bool {
-	return v.isIsolated(v.Now) && v.Now-v.Peers.Contact(p.Leader).RespondedAt > v.silenceTimeout()
+	return v.IsIsolated(v.Now) && v.Now-v.Peers.Contact(p.Leader).RespondedAt > v.silenceTimeout()
 }
 
 // mayLoseUncommitted reports whether a successor might be elected without a record that is appended now. The lease and the
@@ -190,9 +190,9 @@ func (v View) mayLoseUncommitted(p *metadata.Partition, minISR int, key int32) b
 	case !v.UsesLeases(): // Nothing replaces the leader sooner than Kafka would, so it acknowledges as soon as Kafka does.
 		return false
 	case len(p.ISR) < 2:
-		return len(p.ELR) > 0 && v.isIsolated(v.Now)
+		return len(p.ELR) > 0 && v.IsIsolated(v.Now)
 	}
-	return (v.isIsolated(v.Now) || v.HasLostLease(v.Now+ContactWindow)) && v.follows(acksNeedLease) ||
+	return (v.IsIsolated(v.Now) || v.HasLostLease(v.Now+ContactWindow)) && v.follows(acksNeedLease) ||
 		v.lease.Disk != DiskResponds && v.follows(acksNeedDisk) ||
 		v.yieldsToFollower(p) && v.follows(acksNeedNoDemotion) ||
 		!v.isInContact(p, key)

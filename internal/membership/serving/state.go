@@ -153,8 +153,8 @@ func (s *State) CaughtUp(asOf Instant) {
 // DependsOnTime reports whether any answer needs the clock. None does on a single node.
 func (s *State) DependsOnTime() bool { return s.UsesLeases() || s.session.until != 0 }
 
-// isIsolated reports whether the node has lost its lease or its session, and so cannot rely on its metadata.
-func (s *State) isIsolated(now Instant) bool {
+// IsIsolated reports whether the node has lost its lease or its session, and so cannot rely on its metadata.
+func (s *State) IsIsolated(now Instant) bool {
 	return s.HasLostLease(now) && s.follows(leaseExpires) ||
 		s.session.until != 0 && now > s.session.until && s.follows(sessionExpires) ||
 		s.session.isBehind && s.follows(sessionNeedsMetadata)
