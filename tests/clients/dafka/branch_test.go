@@ -3,13 +3,16 @@
 package dafka
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -184,6 +187,77 @@ func TestMeshGetsNewRecordsAtLostOffsets(t *testing.T) {
 			b.node.Stop()
 			m.expectFromBeginning(numbers(0, 10) + numbers(100, 100+n))
 		})
+	}
+}
+
+// Compaction removes the records on both sides of the border between two epochs, which a stopped consumer has missed.
+func TestMeshGetsNewRecordsAtLostOffsetsAfterCompaction(t *testing.T) {
+	t.Parallel()
+	m := newProcessMesh(t, 1)
+	b, backup, resume := m.withBroker("log.cleaner.backoff.ms=100"), t.TempDir(), m.resumeFromCheckpoint()
+	b.node.CLI().Run("topic create t --partitions 1 -c dafka.publish=true -c cleanup.policy=compact -c segment.ms=100 -c min.cleanable.dirty.ratio=0")
+	write := func(key string, values ...string) {
+		c := b.client(kgo.DefaultProduceTopic("t"), kgo.UnknownTopicRetries(-1), kgo.DisableIdempotentWrite()) // The cleaner would keep a producer's last batch.
+		defer c.Close()
+		for _, v := range values {
+			must(t, c.ProduceSync(testContext(t), kgo.KeyStringRecord(cmp.Or(key, v), v)).FirstErr())
+		}
+	}
+	write("", "0")
+	b.node.Stop()
+	must(t, os.CopyFS(backup, os.DirFS(b.node.Data)))
+	b.node.Again()
+	write("", "1", "2", "3", "4")
+	resume(numbers(0, 5))
+	m.awaitNothingLost(2, 5)
+	m.stores[0].kill()
+	b.node.Stop()
+	must(t, os.RemoveAll(b.node.Data))
+	must(t, os.CopyFS(b.node.Data, os.DirFS(backup)))
+	b.node.Again()
+	write("", "100")
+	write("hot", "last")
+	b.node.Restart()
+	write("hot", "first")
+	b.await("the records are compacted", func() bool {
+		write("hot", "later")
+		out := b.node.CLI().Run("consume t --from-beginning -n 3")
+		return !strings.Contains(out, "last") && !strings.Contains(out, "first")
+	})
+	b.node.Restart() // The leader forgets the epochs that it has looked up.
+	resume("100\n")
+	m.stores[0].start()
+	b.await("the store follows the topic", func() bool { return strings.Contains(m.stores[0].process.Log.String(), "from=1 ") })
+}
+
+// A leader that was paused during an unclean election still knows a controller when it continues, and has the lost records.
+func TestDeposedLeaderMakesNoStoreTruncate(t *testing.T) {
+	t.Parallel()
+	m := newProcessMesh(t, 1)
+	b := newBridgedCluster(m.mesh, "broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300")
+	topic := b.publishTopic("--replicas 2 -c min.insync.replicas=1 -c unclean.leader.election.enable=true")
+	p := b.awaitPartition("t", 2)
+	leader, follower := int(p.Leader), int(p.Replicas[0]+p.Replicas[1]-p.Leader)
+	b.node = b.brokers.Node(6 - leader - follower)
+	topic.write(0, 0, 5)
+	b.brokers.Stop(follower)
+	m.stores[0].kill() // It gets none of the lost records, so it never has a reason to truncate.
+	topic.write(5, 5, 10)
+	b.brokers.Node(leader).Signal(syscall.SIGSTOP)
+	m.stores[0].start()
+	b.brokers.Launch(follower)
+	b.await("the follower leads", func() bool {
+		out, _ := b.node.CLI().WithTimeout(time.Second).Output("topic describe t --json")
+		var d struct{ Partitions []struct{ Leader int } }
+		return json.Unmarshal([]byte(out), &d) == nil && len(d.Partitions) == 1 && d.Partitions[0].Leader == follower
+	})
+	topic.write(5, 100, 103)
+	m.awaitNothingLost(2, 8)
+	b.brokers.Node(leader).Signal(syscall.SIGCONT)
+	topic.write(8, 103, 105)
+	m.awaitNothingLost(2, 10)
+	if log := m.stores[0].process.Log.String(); strings.Contains(log, "truncating") {
+		t.Errorf("the store logs %s", log)
 	}
 }
 
