@@ -36,6 +36,7 @@ func (t *table) holding(last *meshPartition, epochAt func(*meshPartition, uint64
 	if prefixes := t.prefixes[last.Partition]; len(prefixes) > 0 {
 		h = withPrefixes(prefixes, h)
 	}
+	h.HasBranch = last.hasBranch.Load()
 	h.Tips = tipsOf(h.Held(), func(sequence uint64) rfc46.Epoch { return epochAt(t.at(last.Partition, sequence), sequence) })
 	return h
 }

@@ -134,7 +134,9 @@ func (a *admission) retire(ctx context.Context) {
 	}
 	for i, p := range parts {
 		r := q.Retirements[i]
-		if b.writer.resume(p); isRetiredBranch(b.currentTable().image, r.branch()) {
+		isRetired := isRetiredBranch(b.currentTable().image, r.branch())
+		p.hasBranch.Store(!isRetired)
+		if b.writer.resume(p); isRetired {
 			b.opts.Log.Warn("sequence numbers were used twice, continuing in a new partition",
 				"topic", p.Subject, "partition", p.index, "producer", p.Address, "from", r.From, "branch", r.branch().Address)
 		}

@@ -273,6 +273,7 @@ func TestPartitionTakesRecordsAfterAFailedSplit(t *testing.T) {
 		if f.expectEntries("A"); !f.takes(producer, 20, left) {
 			t.Errorf("%s: the partition takes no record afterwards", name)
 		}
+		f.expectHolding(producer, rfc46.Holding{End: 20, Tips: []rfc46.Tip{tip(left, 19)}, HasBranch: true})
 		f.opts = working
 		f.meetRight()
 		f.admission.retire(t.Context())

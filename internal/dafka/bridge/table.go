@@ -56,6 +56,7 @@ type meshPartition struct {
 	hasEpochs    bool
 	epochs       epochCache
 	leaderEpochs leaderEpochs
+	hasBranch    atomic.Bool // A retirement has failed.
 	// deletedBefore is the highest start that the cluster's other nodes have announced under the address.
 	deletedBefore atomic.Uint64
 }

@@ -1,6 +1,7 @@
 package rfc46
 
 import (
+	stdcmp "cmp"
 	"encoding/hex"
 	"slices"
 	"testing"
@@ -130,6 +131,30 @@ func (l lineage) EpochAt(_ Partition, sequence uint64) Epoch {
 
 func (l lineage) Holding(p Partition) Holding {
 	return Holding{Start: l.From, End: l.To, Tips: []Tip{{l.EpochAt(p, l.To-1), l.To - 1}}}
+}
+
+// twoRanges is a store's log with a gap, whose ranges may be of different branches.
+type twoRanges struct{ first, second lineage }
+
+func (l twoRanges) EpochAt(p Partition, sequence uint64) Epoch {
+	return stdcmp.Or(l.first.EpochAt(p, sequence), l.second.EpochAt(p, sequence))
+}
+
+func (l twoRanges) Holding(p Partition) Holding {
+	return Holding{End: l.second.To, Gaps: Span(l.first.To, l.second.From), Tips: append(l.first.Holding(p).Tips, l.second.Holding(p).Tips...)}
+}
+
+func TestStoreSplitsARangeThatIsNewerThanTheNext(t *testing.T) {
+	p, older, newer := Partition{"t", "P"}, Epoch{ID: producerEpochBit | 1<<32 | 1, Base: 20}, Epoch{ID: producerEpochBit | 2<<32 | 1}
+	log := twoRanges{lineage{Range{0, 10}, []Epoch{newer}}, lineage{Range{20, 30}, []Epoch{older}}}
+	w := NewWriter(startTime, WriterOptions{Address: "A", Log: log})
+	w.Stored(startTime, p, log.Holding(p))
+	head := record(DirectHead, "A", "P", "t", 4)
+	head.Detail = &Detail{Store: "B", Tips: []Tip{{newer, 4}}}
+	w.Handle(startTime, head, nil, "R")
+	if got := w.Drain().Splits; !slices.Equal(got, []Split{{p, Range{0, 10}, newer.ID, false}}) {
+		t.Errorf("splits %+v", got)
+	}
 }
 
 func TestStoreWithTheShorterBranchSplits(t *testing.T) {

@@ -97,6 +97,9 @@ type Holding struct {
 // Held returns the records that the store can serve.
 func (h *Holding) Held() Ranges { return Span(h.Start, h.End).Without(h.Gaps) }
 
+// tipOf returns the tip of a held range, whose epoch may be unknown.
+func (h *Holding) tipOf(r Range) Tip { return Tip{tipAt(h.Tips, r.To-1), r.To - 1} }
+
 // next returns the first record from sequence on that is neither deleted nor in a gap.
 func (h *Holding) next(sequence uint64) uint64 {
 	sequence = max(sequence, h.Start)

@@ -114,20 +114,33 @@ func (w *Writer) compare(now time.Time, p *writerPartition, m *Message) {
 	}
 	ours, theirs := w.opts.Log.Holding(p.Partition), m.Holding()
 	ourRanges, theirRanges := ours.Held(), theirs.Held()
+	w.compareOwnRanges(now, p, &ours)
 	for t := range m.tips() {
 		other, ok := theirRanges.around(t.Last)
 		for _, own := range ourRanges {
 			switch {
 			case !ok || own.From > t.Last || p.isSplitting || !w.yields(p, own, other, t, m):
 			case own.To < other.From:
-				w.splitLaterEpochs(now, p, Tip{tipAt(ours.Tips, own.To-1), own.To - 1}, own.From, t.ID)
+				w.splitLaterEpochs(now, p, ours.tipOf(own), own.From, t.ID)
 			case t.Base <= own.To:
-				if at, isNeeded := w.findSplit(now, p, Tip{tipAt(ours.Tips, own.To-1), own.To - 1}, own.From, t, other.From); isNeeded {
+				if at, isNeeded := w.findSplit(now, p, ours.tipOf(own), own.From, t, other.From); isNeeded {
 					w.askEpoch(now, p, at)
 					p.yieldsTo = d.Store
 				}
 			case (w.paused || w.opts.AppendsOnly && own.To < ours.End) && m.Kind != EpochOf: // No fetch compares the two.
 				w.askEpoch(now, p, own.To)
+			}
+		}
+	}
+}
+
+// compareOwnRanges splits off a range that is newer than a later one. Other stores would copy that range and give it up forever.
+func (w *Writer) compareOwnRanges(now time.Time, p *writerPartition, h *Holding) {
+	for _, own := range h.Held() {
+		tip := h.tipOf(own)
+		for _, later := range h.Tips {
+			if later.Last > own.To && !p.isSplitting && !later.ID.isLeaderEpoch() {
+				w.splitLaterEpochs(now, p, tip, own.From, later.ID)
 			}
 		}
 	}
@@ -179,7 +192,7 @@ func (w *Writer) findSplit(now time.Time, p *writerPartition, own Tip, ownFrom u
 	return 0, false
 }
 
-// splitLaterEpochs splits off the epochs of a range that began after another store's, although that store's records come later.
+// splitLaterEpochs splits off the epochs of a range that began after another epoch, although that one's records come later.
 func (w *Writer) splitLaterEpochs(now time.Time, p *writerPartition, own Tip, ownFrom uint64, other EpochID) {
 	split := Split{Partition: p.Partition, Range: Range{own.Last + 1, own.Last + 1}, Tip: own.ID}
 	for e := own.Epoch; e.ID.isAfter(other) && split.From > ownFrom; e = w.opts.Log.EpochAt(p.Partition, split.From-1) {
