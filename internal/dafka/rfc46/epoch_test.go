@@ -114,6 +114,16 @@ func TestConsumerGetsNewRecordsAtTheNumbersThatItHasJustSkipped(t *testing.T) {
 	}
 }
 
+// A consumer fetches missed records beside new ones.
+func TestFetchOfOneEpochReplacesNoOtherFetch(t *testing.T) {
+	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})
+	r.SetHolding(Partition{"t", "P"}, Holding{End: 20})
+	r.Handle(inEpoch(fetch("P", "C", "t", 5, 2), Epoch{ID: 1}))
+	if r.Handle(fetch("P", "C", "t", 10, 2)); r.PendingFetches() != 2 {
+		t.Errorf("%d fetches are pending", r.PendingFetches())
+	}
+}
+
 // lineage is a store's log of one branch, from a sequence number on.
 type lineage struct {
 	Range
@@ -149,9 +159,7 @@ func TestStoreSplitsARangeThatIsNewerThanTheNext(t *testing.T) {
 	log := twoRanges{lineage{Range{0, 10}, []Epoch{newer}}, lineage{Range{20, 30}, []Epoch{older}}}
 	w := NewWriter(startTime, WriterOptions{Address: "A", Log: log})
 	w.Stored(startTime, p, log.Holding(p))
-	head := record(DirectHead, "A", "P", "t", 4)
-	head.Detail = &Detail{Store: "B", Tips: []Tip{{newer, 4}}}
-	w.Handle(startTime, head, nil, "R")
+	w.Tick(startTime)
 	if got := w.Drain().Splits; !slices.Equal(got, []Split{{p, Range{0, 10}, newer.ID, false}}) {
 		t.Errorf("splits %+v", got)
 	}

@@ -8,10 +8,11 @@ type fetchRequest struct {
 	wanted    EpochID // If not 0, only this epoch's records are served.
 }
 
-// requestKey identifies a request. A new request for a partition replaces the same requester's earlier one.
+// requestKey identifies a request. A new request for a partition replaces the same requester's earlier one for the same epoch.
 type requestKey struct {
 	requester string
 	partition int
+	wanted    EpochID
 }
 
 // fetchQueue is a bounded set of fetch requests, served round-robin so that a long one does not block the others.
@@ -27,19 +28,18 @@ func newFetchQueue(limit int) fetchQueue {
 	return fetchQueue{max: limit, known: map[requestKey]*fetchRequest{}}
 }
 
-// add adds a request and returns it, or nil if there is no space.
-func (q *fetchQueue) add(requester []byte, partition int, next, end uint64) *fetchRequest {
-	if old := q.known[requestKey{string(requester), partition}]; old != nil {
+// add adds a request if there is space for it.
+func (q *fetchQueue) add(requester []byte, partition int, wanted EpochID, next, end uint64) {
+	if old := q.known[requestKey{string(requester), partition, wanted}]; old != nil {
 		old.next, old.end = next, end
-		return old
+		return
 	}
 	if len(q.ring) >= q.max {
-		return nil
+		return
 	}
-	it := &fetchRequest{requester: append([]byte(nil), requester...), partition: partition, next: next, end: end}
-	q.known[requestKey{string(requester), partition}] = it
+	it := &fetchRequest{requester: append([]byte(nil), requester...), partition: partition, wanted: wanted, next: next, end: end}
+	q.known[requestKey{string(requester), partition, wanted}] = it
 	q.ring = append(q.ring, it)
-	return it
 }
 
 // pick returns the next request to serve, or nil.
@@ -56,7 +56,7 @@ func (q *fetchQueue) advance() { q.turn++ }
 
 // drop removes a request.
 func (q *fetchQueue) drop(it *fetchRequest) {
-	delete(q.known, requestKey{string(it.requester), it.partition})
+	delete(q.known, requestKey{string(it.requester), it.partition, it.wanted})
 	for i, other := range q.ring {
 		if other == it {
 			q.ring = append(q.ring[:i], q.ring[i+1:]...)

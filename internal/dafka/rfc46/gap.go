@@ -61,7 +61,9 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 		return // No fetch is in flight, so this is no response.
 	}
 	if g.sources = addStore(g.sources, sourceOf(head)); first == c.next {
-		g.lackedBy = slices.DeleteFunc(g.lackedBy, func(store string) bool { return store == sourceOf(head) }) // It has got the record since.
+		if c.wanted == 0 { // The store has got the record since it responded. A head does not show that of one epoch's record.
+			g.lackedBy = slices.DeleteFunc(g.lackedBy, func(store string) bool { return store == sourceOf(head) })
+		}
 		f.resetBackoff(c)
 		return
 	}

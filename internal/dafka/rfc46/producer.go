@@ -200,7 +200,7 @@ func (p *Producer) fetch(m *Message) {
 		head.First = p.unacked.first
 		p.sends = append(p.sends, head)
 	case m.Sequence < p.published() && m.Count > 0:
-		p.fetches.add(m.Address, 0, m.Sequence, m.Sequence+uint64(m.Count))
+		p.fetches.add(m.Address, 0, m.Epoch.ID, m.Sequence, m.Sequence+uint64(m.Count))
 	}
 }
 
@@ -235,10 +235,10 @@ func (p *Producer) Unserved(sends []Send) {
 		if s.Kind != DirectRecord {
 			continue // A head is sent again after the records, or periodically.
 		}
-		q := p.fetches.known[requestKey{string(s.Topic), 0}]
+		q := p.fetches.known[requestKey{requester: string(s.Topic)}]
 		switch {
 		case q == nil:
-			p.fetches.add(s.Topic, 0, s.Sequence, s.Sequence+1)
+			p.fetches.add(s.Topic, 0, 0, s.Sequence, s.Sequence+1)
 		case s.Sequence < q.next:
 			q.next = s.Sequence
 		case s.Sequence == q.end:

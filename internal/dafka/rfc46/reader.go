@@ -43,6 +43,8 @@ func (r *Read) Message(sequence uint64, age Age, e Epoch) Message {
 	return Message{Kind: DirectRecord, Topic: r.requester, Address: r.address, Subject: r.subject, Sequence: sequence, Age: age, Epoch: e}
 }
 
+func (r *Read) key() requestKey { return requestKey{string(r.requester), r.slot, r.wanted} }
+
 // Wants reports whether the requester wants the records of an epoch. If it does not want the first, the driver reports a gap.
 func (r *Read) Wants(e Epoch) bool { return r.wanted == 0 || r.wanted.Is(e.ID) }
 
@@ -250,9 +252,7 @@ func (r *Reader) fetch(m *Message) {
 	case h.next(m.Sequence) > m.Sequence:
 		r.head(slices.Clone(m.Address), h, m.Sequence)
 	case m.Count > 0:
-		if q := r.fetches.add(m.Address, number, m.Sequence, m.Sequence+uint64(m.Count)); q != nil {
-			q.wanted = m.Epoch.ID
-		}
+		r.fetches.add(m.Address, number, m.Epoch.ID, m.Sequence, m.Sequence+uint64(m.Count))
 	}
 }
 
@@ -315,7 +315,7 @@ func (r *Reader) Next(limit int) (Read, bool) {
 // Served reports the progress of a response. next is one past the last record published. If next equals read.First,
 // nothing was published because the log has a gap or is unreadable, and the request is dropped.
 func (r *Reader) Served(read Read, next uint64) {
-	q := r.fetches.known[requestKey{string(read.requester), read.slot}]
+	q := r.fetches.known[read.key()]
 	if q == nil || q.next != read.First {
 		return // The requester has since sent a new fetch.
 	}
@@ -336,7 +336,7 @@ func (r *Reader) PendingFetches() int { return len(r.fetches.ring) }
 
 // Postpone reports that nothing could be published yet because the requester is slow. The request stays queued.
 func (r *Reader) Postpone(read Read) {
-	if q := r.fetches.known[requestKey{string(read.requester), read.slot}]; q != nil && q.next == read.First {
+	if q := r.fetches.known[read.key()]; q != nil && q.next == read.First {
 		r.fetches.advance()
 	}
 }
@@ -344,7 +344,7 @@ func (r *Reader) Postpone(read Read) {
 // Gap reports that the log lacks [read.First, to). The requester is notified and may find the records
 // elsewhere.
 func (r *Reader) Gap(read Read, to uint64) {
-	q := r.fetches.known[requestKey{string(read.requester), read.slot}]
+	q := r.fetches.known[read.key()]
 	if q == nil || q.next != read.First {
 		return
 	}

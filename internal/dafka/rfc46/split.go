@@ -2,6 +2,7 @@ package rfc46
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -114,7 +115,6 @@ func (w *Writer) compare(now time.Time, p *writerPartition, m *Message) {
 	}
 	ours, theirs := w.opts.Log.Holding(p.Partition), m.Holding()
 	ourRanges, theirRanges := ours.Held(), theirs.Held()
-	w.compareOwnRanges(now, p, &ours)
 	for t := range m.tips() {
 		other, ok := theirRanges.around(t.Last)
 		for _, own := range ourRanges {
@@ -134,13 +134,23 @@ func (w *Writer) compare(now time.Time, p *writerPartition, m *Message) {
 	}
 }
 
-// compareOwnRanges splits off a range that is newer than a later one. Other stores would copy that range and give it up forever.
-func (w *Writer) compareOwnRanges(now time.Time, p *writerPartition, h *Holding) {
-	for _, own := range h.Held() {
-		tip := h.tipOf(own)
-		for _, later := range h.Tips {
-			if later.Last > own.To && !p.isSplitting && !later.ID.isLeaderEpoch() {
-				w.splitLaterEpochs(now, p, tip, own.From, later.ID)
+// compareOwnRanges splits off the ranges that are newer than a later one. Other stores would copy and give up such a range forever.
+func (w *Writer) compareOwnRanges(now time.Time) {
+	var gapped []*writerPartition
+	for _, p := range w.known {
+		if len(p.held.Tips) > 1 || w.opts.AppendsOnly && len(p.held.Tips) > 0 { // Only the Log has the gaps of such a store.
+			gapped = append(gapped, p)
+		}
+	}
+	slices.SortFunc(gapped, func(a, b *writerPartition) int { return a.Compare(b.Partition) })
+	for _, p := range gapped {
+		h := w.opts.Log.Holding(p.Partition)
+		for _, own := range h.Held() {
+			tip := h.tipOf(own)
+			for _, later := range h.Tips {
+				if later.Last > own.To && !p.isSplitting && !later.ID.isLeaderEpoch() {
+					w.splitLaterEpochs(now, p, tip, own.From, later.ID)
+				}
 			}
 		}
 	}

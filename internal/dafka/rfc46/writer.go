@@ -20,7 +20,7 @@ type WriterOptions struct {
 	Members  Members
 	// AppendsOnly says that the store cannot fill a gap later, so it passes none while another store is down.
 	AppendsOnly bool
-	// Log lets the writer split off branches.
+	// Log lets the writer split off branches. It is needed if holdings have tips.
 	Log Log
 	// Retention is the store's retention time, or 0. The writer does not copy partitions that are older.
 	Retention time.Duration
@@ -479,6 +479,7 @@ func (w *Writer) Tick(now time.Time) {
 	if w.recheckAt = (time.Time{}); !now.Before(w.headRequestAt) {
 		w.headRequestAt = now.Add(w.opts.HeadRequestInterval)
 		w.forgetExpired()
+		w.compareOwnRanges(now)
 	}
 	w.sends = append(w.sends, Send{Message: Message{Kind: GetHeads, Address: w.self}})
 }
