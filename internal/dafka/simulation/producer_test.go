@@ -183,8 +183,8 @@ func (p *producer) rebootOrRollBack() {
 
 func (p *producer) reboot() {
 	p.crash()
-	if w := p.w; w.confirmsNothing && (w.destroys || w.retention > 0) {
-		w.advance(time.Second) // Only the clock tells a branch from records that no store has any more.
+	if w := p.w; w.destroys || w.retention > 0 {
+		w.advance(time.Second) // Only the clock tells a branch from one that no store has any more, as docs/dafka.md says.
 	} else if was := p.clock; p.isRolledBack && w.shouldFail(2) {
 		p.clock = func() time.Time { return was().Add(-time.Hour) }
 	}
