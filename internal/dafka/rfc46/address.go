@@ -3,6 +3,7 @@ package rfc46
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"strconv"
 	"strings"
 )
 
@@ -13,6 +14,29 @@ func PublishedAddress(topic [16]byte, index int32) string {
 	last := topic[len(topic)-4:]
 	binary.BigEndian.PutUint32(last, binary.BigEndian.Uint32(last)^uint32(index))
 	return strings.ToUpper(hex.EncodeToString(topic[:]))
+}
+
+// branchSeparator separates the parts of a branch's address.
+const branchSeparator = "~"
+
+// Branch returns the partition that takes a branch of p from a sequence number on. The name must differ between branches.
+func (p Partition) Branch(from uint64, name string) Partition {
+	return Partition{p.Subject, p.Address + branchSeparator + strconv.FormatUint(from, 10) + branchSeparator + name}
+}
+
+// maxBranchSuffix is what a branch may add to the length of an address.
+const maxBranchSuffix = 80
+
+// Origin returns the partition that p is a branch of, and the branch's first sequence number. For another partition, it returns
+// p and 0.
+func (p Partition) Origin() (origin Partition, first uint64) {
+	parts := strings.Split(p.Address, branchSeparator)
+	if n := len(parts); n >= 3 {
+		if first, err := strconv.ParseUint(parts[n-2], 10, 64); err == nil && first <= MaxSequence {
+			return Partition{p.Subject, strings.Join(parts[:n-2], branchSeparator)}, first
+		}
+	}
+	return p, 0
 }
 
 // retiredPrefix marks an entry in a bridged topic's list of producers.

@@ -3,8 +3,6 @@ package rfc46
 import (
 	"cmp"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 )
 
@@ -13,29 +11,6 @@ import (
 //
 // Each range of consecutive records in a store is of one branch, because a writer takes no record that contradicts its neighbors.
 // So two stores differ only if the tip of some range contradicts the other store, and heads need state only the tips.
-
-// branchSeparator separates the parts of a branch's address.
-const branchSeparator = "~"
-
-// Branch returns the partition that takes a branch of p from a sequence number on. The name must differ between branches.
-func (p Partition) Branch(from uint64, name string) Partition {
-	return Partition{p.Subject, p.Address + branchSeparator + strconv.FormatUint(from, 10) + branchSeparator + name}
-}
-
-// maxBranchSuffix is what a branch may add to the length of an address.
-const maxBranchSuffix = 80
-
-// Origin returns the partition that p is a branch of, and the branch's first sequence number. For another partition, it returns
-// p and 0.
-func (p Partition) Origin() (origin Partition, first uint64) {
-	parts := strings.Split(p.Address, branchSeparator)
-	if n := len(parts); n >= 3 {
-		if first, err := strconv.ParseUint(parts[n-2], 10, 64); err == nil && first <= MaxSequence {
-			return Partition{p.Subject, strings.Join(parts[:n-2], branchSeparator)}, first
-		}
-	}
-	return p, 0
-}
 
 // Log is what a writer reads of its store to compare branches.
 type Log interface {
