@@ -66,7 +66,7 @@ func newSimulation(t testing.TB, seed uint64, events map[string]int) *simulation
 	w.loss = []int{0, 10, 100, 300}[w.rng.IntN(4)]
 	w.retention = []time.Duration{0, 0, 0, 20 * time.Second}[w.rng.IntN(4)]
 	w.destroys = w.rng.IntN(3) > 0
-	w.rollsBack, w.confirmsNothing = w.rng.IntN(3) > 0, w.rng.IntN(2) == 0
+	w.rollsBack, w.confirmsNothing = w.rng.IntN(3) > 0, w.rng.IntN(3) == 0
 	w.publisher = &publisher{w: w, Partition: rfc46.Partition{Subject: pick(w, w.topics[1:]), Address: "published"}}
 	if w.retention == 0 && w.rng.IntN(3) == 0 {
 		w.publisher.start()
