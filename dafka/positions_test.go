@@ -67,11 +67,13 @@ func TestStoredPositionHasOnlyProcessedRecords(t *testing.T) {
 	}{
 		{2, positions{partitionP: positionAt(1, stretch(epochA, 1))}, positions{partitionP: positionAt(3, stretch(epochA, 3))}},
 		{
-			4, positions{partitionP: positionAt(3, stretch(epochA, 3)), partitionQ: positionAt(7)},
+			4,
+			positions{partitionP: positionAt(3, stretch(epochA, 3)), partitionQ: positionAt(7)},
 			positions{partitionP: positionAt(3, stretch(epochA, 5), stretch(epochB, 3)), partitionQ: positionAt(8)},
 		},
 		{
-			0, positions{partitionP: positionAt(3, stretch(epochA, 5), stretch(epochB, 3)), partitionQ: positionAt(8)},
+			0,
+			positions{partitionP: positionAt(3, stretch(epochA, 5), stretch(epochB, 3)), partitionQ: positionAt(8)},
 			positions{partitionP: positionAt(4, stretch(epochA, 5), stretch(epochB, 4)), partitionQ: positionAt(9)},
 		},
 	} {
