@@ -94,7 +94,7 @@ func (r *reader) Respond(a *mesh.Response) {
 		return a.Add(content, a.AgeOf(r.logReader.timestamp, clusterNow), r.logReader.epochAt(sequence))
 	})
 	a.Flush()
-	if a.IsEmpty() && a.Gap == 0 {
+	if a.IsEmpty() {
 		a.Gap = p.limited(gap)
 	}
 	if a.StartAdvanced = errors.Is(err, partition.ErrOutOfRange); a.StartAdvanced || gap > 0 {

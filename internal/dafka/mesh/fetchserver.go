@@ -91,11 +91,12 @@ type Response struct {
 	StartAdvanced bool   // The log start offset has advanced past the value that the state machine has.
 	Gap           uint64 // If nonzero, the log has a gap at Read.First and resumes here.
 
-	timestamp int64 // The last argument of AgeOf, and its result.
-	age       rfc46.Age
-	server    *FetchServer
-	ctx       context.Context
-	wait      time.Duration // How long to wait for a slow requester.
+	isUnwanted bool  // The first record is of another epoch than the requester wants.
+	timestamp  int64 // The last argument of AgeOf, and its result.
+	age        rfc46.Age
+	server     *FetchServer
+	ctx        context.Context
+	wait       time.Duration // How long to wait for a slow requester.
 }
 
 // IsEmpty reports whether no record was sent.
@@ -109,9 +110,7 @@ func (a *Response) Expected() uint64 { return a.Next + uint64(len(a.server.sends
 func (a *Response) Add(content []byte, age rfc46.Age, e rfc46.Epoch) bool {
 	d := a.server
 	if !a.Read.Wants(e) {
-		if a.Expected() == a.Read.First {
-			a.Gap = a.Read.First + 1
-		}
+		a.isUnwanted = a.Expected() == a.Read.First
 		return false
 	}
 	d.sends = append(d.sends, rfc46.Send{Message: a.Read.Message(a.Expected(), age, e), Content: content})
@@ -202,7 +201,7 @@ func (d *FetchServer) turn(ctx context.Context, source Source) bool {
 	d.Lock()
 	defer d.Unlock()
 	switch {
-	case a.Gap > 0:
+	case a.Gap > 0 || a.isUnwanted:
 		machine.Gap(read, a.Gap)
 	case a.IsEmpty() && (a.Blocked || a.StartAdvanced):
 		machine.Postpone(read)

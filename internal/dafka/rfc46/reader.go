@@ -341,8 +341,8 @@ func (r *Reader) Postpone(read Read) {
 	}
 }
 
-// Gap reports that the log lacks [read.First, to). The requester is notified and may find the records
-// elsewhere.
+// Gap reports that the log lacks [read.First, to), or that the requester does not want the first record.
+// The requester is notified and may find the records elsewhere.
 func (r *Reader) Gap(read Read, to uint64) {
 	q := r.fetches.known[read.key()]
 	if q == nil || q.next != read.First {
