@@ -96,5 +96,5 @@ func position(now time.Time, seek *Message, found Mark, e Epoch, store string) S
 
 // cloneSeek returns a copy of a SEEK or GET-EPOCH that does not alias its frame.
 func cloneSeek(m *Message) Message {
-	return Message{Topic: slices.Clone(m.Topic), Address: slices.Clone(m.Address), Subject: slices.Clone(m.Subject), Sequence: m.Sequence, Age: m.Age}
+	return Message{Kind: m.Kind, Topic: slices.Clone(m.Topic), Address: slices.Clone(m.Address), Subject: slices.Clone(m.Subject), Sequence: m.Sequence, Age: m.Age}
 }

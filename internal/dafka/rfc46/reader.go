@@ -144,9 +144,8 @@ func (r *Reader) SetMembers(members Members) { r.members = members }
 // Lookup is a SEEK or a GET-EPOCH, for which the driver must read the log.
 type Lookup struct {
 	Partition
-	before     time.Time
-	isGetEpoch bool
-	request    Message
+	before  time.Time
+	request Message
 }
 
 // Index finds records in a store.
@@ -161,7 +160,7 @@ type Index interface {
 // Find returns the end of the records that a lookup asks for, and the epoch of the last one. It reports false if the lookup gets
 // no response.
 func (l *Lookup) Find(in Index) (found Mark, e Epoch, ok bool) {
-	if l.isGetEpoch {
+	if l.request.Kind == GetEpoch {
 		e = in.EpochAt(l.Partition, l.request.Sequence)
 		return Mark{Sequence: l.request.Sequence + 1}, e, e.ID != 0
 	}
@@ -174,7 +173,7 @@ func (l *Lookup) Find(in Index) (found Mark, e Epoch, ok bool) {
 func (r *Reader) queueLookup(m *Message) {
 	p := Partition{Subject: string(m.Subject), Address: string(m.Topic)}
 	if _, known := r.known[p]; known && len(r.lookups) < r.opts.MaxRequesters {
-		r.lookups = append(r.lookups, Lookup{p, r.now.Add(-m.Age.duration()), m.Kind == GetEpoch, cloneSeek(m)})
+		r.lookups = append(r.lookups, Lookup{p, r.now.Add(-m.Age.duration()), cloneSeek(m)})
 	}
 }
 
@@ -186,7 +185,7 @@ func (r *Reader) TakeLookups() (all []Lookup) {
 
 // Found responds to a lookup with the results of [Lookup.Find].
 func (r *Reader) Found(l *Lookup, found Mark, e Epoch) {
-	if !l.isGetEpoch {
+	if l.request.Kind == Seek {
 		r.sends = append(r.sends, position(r.now, &l.request, found, e, r.opts.Store))
 	} else if slot, known := r.known[l.Partition]; known && !r.parts[slot].hidden && found.Sequence <= r.parts[slot].End {
 		r.head(l.request.Address, &r.parts[slot], 0)
