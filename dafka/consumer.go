@@ -312,7 +312,7 @@ func (c *Consumer) markDelivered(b batch, held bool) bool {
 			p.moveBefore(epoch, first.Sequence)
 			c.holdLocked(of, p)
 		}
-		p.movePast(epoch, last.Sequence)
+		p.movePast(epoch, first.Sequence, last.Sequence)
 		c.delivered[of] = p
 	}
 	c.saved = false

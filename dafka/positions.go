@@ -17,18 +17,18 @@ type position struct {
 	history rfc46.History // Empty if the records have no epochs.
 }
 
-// movePast counts a record as processed. It may modify the history in place.
-func (p *position) movePast(e rfc46.Epoch, sequence uint64) {
-	if p.next = sequence + 1; e.ID != 0 {
-		p.history = p.history.Add(e, sequence)
-	}
+// movePast counts the records of one epoch from first to last as processed. It may modify the history in place.
+func (p *position) movePast(e rfc46.Epoch, first, last uint64) {
+	p.moveBefore(e, first)
+	p.next, p.history = last+1, p.history.Add(e, first).Add(e, last)
 }
 
 // moveBefore makes a record the next one. The earlier records of its epoch have been processed or passed.
 func (p *position) moveBefore(e rfc46.Epoch, sequence uint64) {
-	if p.next = sequence; sequence > e.Base {
-		p.movePast(e, sequence-1)
+	if e.ID != 0 {
+		p.history = p.history.OrBefore(p.next).Extend(e, sequence)
 	}
+	p.next = sequence
 }
 
 func (p position) equal(q position) bool {

@@ -22,7 +22,7 @@ var (
 )
 
 func stretch(e rfc46.Epoch, to uint64) rfc46.Stretch {
-	return rfc46.Stretch{Epoch: e.ID, From: e.Base, To: to}
+	return rfc46.Stretch{Epoch: e.ID, From: e.Base, To: to, IsLeaf: true}
 }
 
 func positionAt(next uint64, history ...rfc46.Stretch) position { return position{next, history} }

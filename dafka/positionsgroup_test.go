@@ -123,12 +123,13 @@ func TestChangeOfEpochsAloneIsCommitted(t *testing.T) {
 // Brokers reject more than offset.metadata.max.bytes, which is 4,096 by default.
 func TestCommitMetadataIsShort(t *testing.T) {
 	var at position
-	for i := range uint64(100) {
-		e := rfc46.Epoch{ID: rfc46.EpochID(i+1) << 32, Base: rfc46.MaxSequence - 100 + i}
-		at.movePast(e, e.Base)
+	const length = 1 << 30
+	for i := range uint64(1000) {
+		e := rfc46.Epoch{ID: rfc46.EpochID(i+1) << 32, Parent: rfc46.EpochID(i) << 32, Base: (i + 1) * length}
+		at.movePast(e, e.Base, e.Base+length-1-i%2) // Every other epoch ends in a gap, so that it is a leaf.
 	}
 	c := consumed(0, rfc46.Partition{Subject: "t", Address: strings.Repeat("P", 255)}, at)
-	if offset, err := c.offset(); err != nil || len(offset.Metadata) > 1024 {
+	if offset, err := c.offset(); err != nil || len(offset.Metadata) > 4096 {
 		t.Errorf("%d bytes: %v", len(offset.Metadata), err)
 	}
 }

@@ -117,8 +117,9 @@ type trackedPartition struct {
 	seen  int // Consumer.rounds at the last message.
 
 	history    History
-	noEpochEnd uint64  // One past the last record that was delivered without an epoch.
-	skipped    Range   // The records that were skipped since the last delivery.
+	noEpochEnd uint64 // One past the last record that was delivered without an epoch.
+	resumedAt  uint64 // The position with which the consumer started.
+	doubts     doubts
 	missed     *missed // Nil unless it is fetching the records of another branch.
 }
 
@@ -130,7 +131,8 @@ func NewConsumer(o ConsumerOptions) *Consumer {
 	c.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 5*time.Second), o.GapTimeout, o.Chunk)
 	c.awaitsStores = true
 	for _, p := range slices.SortedFunc(maps.Keys(o.Positions), Partition.Compare) {
-		c.track(p, o.Positions[p]).history = o.Histories[p]
+		f := c.track(p, max(o.Positions[p], o.Histories[p].End())) // The last record may have been a missed one.
+		f.history, f.resumedAt = o.Histories[p], f.next
 	}
 	return c
 }
@@ -220,7 +222,7 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 		if f := c.known[Partition{Subject: string(m.Topic), Address: string(m.Address)}]; f != nil {
 			c.sends = append(c.sends, endOf(f.Partition, f.address, 0, f.next, &Detail{Members: c.members}))
 		}
-	case DirectRecord, DirectHead, Position, End, StoreHello:
+	case DirectRecord, DirectHead, Position, End, EpochOf, StoreHello:
 		if string(m.Topic) != c.opts.Address {
 			return
 		}
@@ -231,12 +233,8 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 			c.directHead(now, m, from)
 		case Position:
 			c.position(now, m)
-		case End:
-			if f := c.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]; f != nil {
-				if c.noteEnd(&f.cursor, m); f.missed != nil {
-					c.noteEnd(&f.missed.cursor, m)
-				}
-			}
+		case End, EpochOf:
+			c.answer(now, m)
 		default:
 			c.sendHello(m.Address)
 		}
@@ -245,11 +243,26 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 	}
 }
 
+// answer handles an END or an EPOCH-OF.
+func (c *Consumer) answer(now time.Time, m *Message) {
+	f := c.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]
+	if f == nil {
+		return
+	}
+	if m.Kind == End {
+		if c.noteEnd(&f.cursor, m); f.missed != nil {
+			c.noteEnd(&f.missed.cursor, m)
+		}
+	}
+	c.resolveDoubts(now, f, m)
+}
+
 func (c *Consumer) record(now time.Time, m *Message, content []byte) {
 	f := c.find(now, m)
 	switch {
 	case f == nil:
 	case m.Epoch.ID != 0 && !c.checkBranch(now, f, m, content), m.Sequence < f.next:
+	case m.Sequence == f.next && !c.concludeSkip(now, &f.cursor, m.Epoch):
 	case m.Sequence == f.next:
 		c.deliver(f, m, content)
 		c.advance(now, &f.cursor)
@@ -264,9 +277,7 @@ func (c *Consumer) record(now time.Time, m *Message, content []byte) {
 
 func (c *Consumer) deliver(f *trackedPartition, m *Message, content []byte) {
 	c.out.Deliveries = append(c.out.Deliveries, Delivery{f.Partition, m.Sequence, m.Epoch, content})
-	if f.skipped = (Range{}); m.Epoch.ID != 0 {
-		f.history = f.history.Add(m.Epoch, m.Sequence)
-	} else {
+	if f.note(m.Epoch, m.Sequence); m.Epoch.ID == 0 {
 		f.noEpochEnd = m.Sequence + 1
 	}
 }
@@ -290,12 +301,15 @@ func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 	if c.hasResponse = c.hasResponse || isStore; f.missed != nil {
 		c.noteSource(now, &f.missed.cursor, m, isStore)
 	}
-	c.undoSkip(f, m)
+	if len(m.storeTips()) > 0 { // The records may be of a new branch.
+		c.undoSkip(now, &f.cursor, new(m.Holding()))
+	}
 	if c.follows(now, f, m) {
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
 		c.noteSource(now, &f.cursor, m, isStore)
 	}
+	c.resolveDoubts(now, f, m)
 }
 
 func (c *Consumer) noteSource(now time.Time, cur *cursor, head *Message, isStore bool) {
@@ -347,22 +361,23 @@ func (c *Consumer) track(p Partition, next uint64) *trackedPartition {
 
 // Tick runs the timers that are due.
 func (c *Consumer) Tick(now time.Time) {
-	c.tick(now, func(cur *cursor, to uint64) {
+	c.tick(now, func(cur *cursor, s Skip) {
 		if cur.bounded {
-			to = min(to, cur.end)
-		} else {
-			c.known[cur.Partition].noteSkip(to)
+			s.To = min(s.To, cur.end)
 		}
-		c.out.Skips = append(c.out.Skips, Skip{Partition: cur.Partition, From: cur.next, To: to})
+		c.out.Skips = append(c.out.Skips, s)
 	})
-	c.catchingUp = slices.DeleteFunc(c.catchingUp, func(f *trackedPartition) bool {
+	for _, f := range c.catchingUp {
 		c.continueMissed(now, f)
-		return f.missed == nil
-	})
+	}
+	c.catchingUp = slices.DeleteFunc(c.catchingUp, func(f *trackedPartition) bool { return f.missed == nil })
 	if c.headRequestAt.IsZero() || now.Before(c.headRequestAt) {
 		return
 	}
 	c.headRequestAt = now.Add(c.opts.HeadRequestInterval)
+	for _, f := range c.all {
+		f.doubts = nil
+	}
 	if c.hasResponse {
 		c.rounds, c.hasResponse = c.rounds+1, false
 		c.forgetExpired()

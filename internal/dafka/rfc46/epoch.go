@@ -55,8 +55,8 @@ type Epoch struct {
 	Parent EpochID `json:"parent,omitempty"`
 }
 
-// idAt returns what e says about a record of its branch that is not after e.
-func (e Epoch) idAt(sequence uint64) EpochID {
+// IDAt returns what e says about a record of its branch that is not after e.
+func (e Epoch) IDAt(sequence uint64) EpochID {
 	switch {
 	case sequence >= e.Base:
 		return e.ID

@@ -80,7 +80,7 @@ func TestConsumerFetchesWhatItHasMissed(t *testing.T) {
 		"an old backup":               {Record, 50, Epoch{ID: earlier, Base: 40}, []uint64{40}},
 	} {
 		p := Partition{"t", "P"}
-		consumer := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: 110}, Histories: map[Partition]History{p: {{lost, 100, 110}}}})
+		consumer := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: 110}, Histories: map[Partition]History{p: {{lost, 100, 110, true}}}})
 		consumer.Subscribe(startTime, "t")
 		m := inEpoch(record(c.kind, "t", "P", "t", c.sequence), c.epoch)
 		m.Detail = publisher
@@ -214,7 +214,7 @@ func TestStoreWithTheShorterBranchSplits(t *testing.T) {
 func TestConsumerDoesNotGoBackForRecordsThatItHasPassedWithoutAnEpoch(t *testing.T) {
 	p, e := Partition{"t", "P"}, Epoch{ID: ProducerEpochID(0, startTime, "a")}
 	resume := func(next uint64) *Consumer {
-		c := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: next}, Histories: map[Partition]History{p: {{e.ID, 0, 10}}}})
+		c := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: next}, Histories: map[Partition]History{p: {{e.ID, 0, 10, true}}}})
 		c.Subscribe(startTime, "t")
 		return c
 	}

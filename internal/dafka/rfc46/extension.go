@@ -19,6 +19,8 @@ type Detail struct {
 	Start uint64
 	Gaps  Ranges
 	Tips  []Tip
+	// Deleted is the epoch of the record before Start.
+	Deleted EpochID
 	// ReleasedAge is the age of the record before a producer's Start.
 	ReleasedAge Age
 	// Unstored says that a producer releases records without an acknowledgement.
@@ -31,6 +33,8 @@ type Detail struct {
 	HasBranch bool
 	// Members are the stores that the sender knows. A store's head has them only with Gaps.
 	Members Members
+	// History is that of a bridge, in a GET-BRANCH.
+	History History
 }
 
 const (
@@ -42,6 +46,8 @@ const (
 	// flagOnlyEpoch saves a record its Detail. The empty fields are there for the nodes that know no epochs.
 	flagOnlyEpoch
 	flagBranch
+	flagDeleted
+	flagHistory
 )
 
 func (m *Message) isExtended() bool { return m.Age != 0 || m.Detail != nil || m.Epoch.ID != 0 }
@@ -65,7 +71,7 @@ func (m *Message) appendExtension(dst []byte) []byte {
 		d, flags = &Detail{}, flags|flagOnlyEpoch
 	}
 	flags |= flagIf(d.Unstored, flagUnstored) | flagIf(d.Unverified, flagUnverified) | flagIf(d.IsPublisher, flagPublisher)
-	flags |= flagIf(d.HasBranch, flagBranch) | flagIf(len(d.Tips) > 0, flagTips)
+	flags |= flagIf(d.HasBranch, flagBranch) | flagIf(len(d.Tips) > 0, flagTips) | flagIf(d.Deleted != 0, flagDeleted) | flagIf(len(d.History) > 0, flagHistory)
 	dst = appendName(dst, d.Store)
 	for _, n := range [...]uint64{flags, d.Start, uint64(d.ReleasedAge), uint64(len(d.Gaps))} {
 		dst = binary.AppendUvarint(dst, n)
@@ -73,7 +79,7 @@ func (m *Message) appendExtension(dst []byte) []byte {
 	for _, gap := range d.Gaps {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, gap.From), gap.To)
 	}
-	if len(d.Members) > 0 || flags&(flagEpoch|flagTips) != 0 {
+	if len(d.Members) > 0 || flags&(flagEpoch|flagTips|flagDeleted|flagHistory) != 0 {
 		dst = d.Members.appendTo(dst)
 	}
 	if flags&flagEpoch != 0 {
@@ -85,7 +91,10 @@ func (m *Message) appendExtension(dst []byte) []byte {
 	for _, t := range d.Tips {
 		dst = t.Append(binary.AppendUvarint(dst, t.Last))
 	}
-	return dst
+	if d.Deleted != 0 {
+		dst = binary.BigEndian.AppendUint64(dst, uint64(d.Deleted))
+	}
+	return d.History.appendTo(dst)
 }
 
 func flagIf(isSet bool, flag uint64) uint64 {
@@ -125,6 +134,12 @@ func (m *Message) parseExtension(b []byte) error {
 			last := v.next(0, m.Sequence)
 			d.Tips = append(d.Tips, Tip{v.epoch(last), last})
 		}
+	}
+	if flags&flagDeleted != 0 {
+		d.Deleted = v.epochID()
+	}
+	if flags&flagHistory != 0 {
+		d.History = v.history(false)
 	}
 	if flags&flagOnlyEpoch == 0 {
 		m.Detail = new(d)

@@ -12,6 +12,7 @@ type gap struct {
 	until      time.Time // The end of the wait for another source.
 	reportedAt time.Time // The time of the latest report.
 	isExpired  bool      // Retention has deleted the records.
+	deleted    EpochID   // The epoch of the record before end, if a peer has deleted just that far.
 	lackedBy   []string  // The stores that could not serve the latest fetch.
 	sources    []string  // The nodes that have described the partition during the wait.
 	// unheard are the sources of the gap before this one that may have the next record. It is empty unless the cursor has just
@@ -57,6 +58,9 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 	if expired > c.next {
 		first, until = min(first, expired), now.Add(f.skipTimeout)
 	}
+	if c.skip.isRepeated(first) {
+		until = now
+	}
 	if c.fetchEnd == 0 || c.seek != nil {
 		return // No fetch is in flight, so this is no response.
 	}
@@ -72,10 +76,16 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 			first += min(headStart*(first-c.next), (h.End-min(first, h.End))/2)
 		}
 	}
+	if g.end == 0 || first < g.end {
+		g.deleted = 0
+	}
 	if g.end == 0 {
 		g.end, g.until, g.isExpired = first, until, false
 	}
 	g.end, g.until, g.reportedAt = min(g.end, first), earlier(g.until, until), now
+	if h.Start == g.end && expired >= g.end {
+		g.deleted = cmp.Or(h.Deleted, g.deleted)
+	}
 	if head.Detail != nil { // Other stores report the records that they have missed as deleted.
 		g.lackedBy, g.isExpired = addStore(g.lackedBy, head.Detail.Store), g.isExpired || expired > c.next
 		c.noteStillLacking(sourceOf(head))
@@ -96,6 +106,7 @@ func (c *cursor) noteStillLacking(source string) {
 
 // pass moves c to the end of its gap.
 func (f *fetcher) pass(now time.Time, c *cursor) {
+	f.noteSkip(now, c)
 	sources, outruns := c.gap.sources, c.gap.outruns
 	if f.moveTo(now, c, c.gap.end); c.fetchEnd != 0 && outruns < maxOutruns {
 		c.gap.unheard, c.gap.outruns = sources, outruns
@@ -116,9 +127,9 @@ func (f *fetcher) checkWhenPassable(c *cursor) {
 	}
 }
 
-// awaited returns the stores that may still have c's next record.
+// awaited returns the stores that may still have c's next record. One store's retention says nothing of another branch.
 func (f *fetcher) awaited(c *cursor) Members {
-	if !f.awaitsStores || c.gap.end > c.next && c.gap.isExpired {
+	if !f.awaitsStores || c.gap.end > c.next && c.gap.isExpired && c.wanted == 0 && !c.skip.isRepeated(c.gap.end) {
 		return nil
 	}
 	return f.members.Absent(append(c.gap.lackedBy, f.ownStore))

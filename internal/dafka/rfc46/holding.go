@@ -84,6 +84,8 @@ func (s Ranges) around(sequence uint64) (Range, bool) {
 type Holding struct {
 	// Retention has deleted the records before Start, so the store does not want them back.
 	Start, End uint64
+	// Deleted is the epoch of the last of those. Retention has not deleted another branch's records with the same numbers.
+	Deleted EpochID
 	// Gaps are the records that the store has missed, or that are damaged.
 	Gaps Ranges
 	// Tips are the last records of the held ranges, in order, except for those without an epoch.
@@ -116,13 +118,13 @@ func (h *Holding) detail(store string, members Members) *Detail {
 		gaps = gaps.Union(Span(gaps[maxGaps-1].From, gaps[len(gaps)-1].To))
 		tips = slices.DeleteFunc(slices.Clone(tips), func(t Tip) bool { _, isHidden := gaps.around(t.Last); return isHidden })
 	}
-	return &Detail{Store: store, Start: h.Start, Gaps: gaps, Tips: tips, IsPublisher: h.IsPublisher, HasBranch: h.HasBranch, Members: members}
+	return &Detail{Store: store, Start: h.Start, Deleted: h.Deleted, Gaps: gaps, Tips: tips, IsPublisher: h.IsPublisher, HasBranch: h.HasBranch, Members: members}
 }
 
 // Holding returns what the sender of a head claims to have, without the time and the tips.
 func (m *Message) Holding() Holding {
 	if d := m.Detail; d != nil {
-		return Holding{Start: d.Start, End: m.Sequence + 1, Gaps: d.Gaps, HasBranch: d.HasBranch}
+		return Holding{Start: d.Start, End: m.Sequence + 1, Deleted: d.Deleted, Gaps: d.Gaps, HasBranch: d.HasBranch}
 	}
 	return Holding{Start: m.First, End: m.Sequence + 1}
 }

@@ -79,7 +79,7 @@ func (c *Consumer) passOld(now time.Time, f *trackedPartition, m *Message) {
 	if m.Sequence < f.next || !f.isOld(now, m.Age) {
 		return
 	}
-	if f.history = f.history.Add(m.lastEpoch(), m.Sequence); m.Sequence == f.next {
+	if f.history = f.history.Extend(m.lastEpoch(), m.Sequence+1); m.Sequence == f.next {
 		c.advance(now, &f.cursor)
 	} else {
 		c.moveTo(now, &f.cursor, m.Sequence+1)
@@ -95,7 +95,7 @@ func (c *Consumer) position(now time.Time, m *Message) {
 	switch isPast := m.Sequence > f.next; {
 	case isPast && f.isOld(now, m.Age), !isPast && f.seek != nil:
 		if f.seek = nil; isPast {
-			f.history = f.history.Add(m.Epoch, m.Sequence-1)
+			f.history = f.history.Extend(m.Epoch, m.Sequence)
 		}
 		c.moveTo(now, &f.cursor, m.Sequence)
 	case f.seek != nil && m.First == uint64(f.seek.margin): // The response includes records that may be new.

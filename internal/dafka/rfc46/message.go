@@ -28,14 +28,15 @@ const (
 
 // The messages that Barnabas adds. Other nodes do not subscribe to them, and so never receive them.
 const (
-	Seek     Kind = 'S' // C or P → P and all R: which records have at least this age?
-	Position Kind = 'P' // The response to a Seek.
-	HeadsEnd Kind = 'T' // From a store's reader, after the last response to a request for heads.
-	GetEnd   Kind = 'Q' // P → all R and C: where does my partition end for you?
-	End      Kind = 'N' // The response to a GetEnd, or to a Fetch from a store's end on.
-	Stores   Kind = 'R' // To all W: the mesh's stores have changed.
-	GetEpoch Kind = 'V' // W → all R: which epoch has this record?
-	EpochOf  Kind = 'Y' // The response to a GetEpoch: a DirectHead whose only tip is that record.
+	Seek      Kind = 'S' // C or P → P and all R: which records have at least this age?
+	Position  Kind = 'P' // The response to a Seek.
+	HeadsEnd  Kind = 'T' // From a store's reader, after the last response to a request for heads.
+	GetEnd    Kind = 'Q' // P → all R and C: where does my partition end for you?
+	End       Kind = 'N' // The response to a GetEnd, or to a Fetch from a store's end on.
+	Stores    Kind = 'R' // To all W: the mesh's stores have changed.
+	GetEpoch  Kind = 'V' // C or W → all R: which epoch has this record? A store that lacks it responds as to a Fetch.
+	EpochOf   Kind = 'Y' // The response to a GetEpoch: a DirectHead whose only tip is that record.
+	GetBranch Kind = 'U' // From a bridge to all W: offer this tip's records that my History lacks as a branch.
 )
 
 // HasContent reports whether a second frame with a record's content follows.
@@ -81,6 +82,7 @@ var (
 //	Stores
 //	GetEpoch       producer          requester  subject  the record
 //	EpochOf        requester         producer   subject  last stored    First
+//	GetBranch                        producer   subject  the tip
 //
 // The slices of a message that was parsed are parts of its frame.
 type Message struct {
@@ -107,7 +109,7 @@ type shape struct{ known, address, subject, sequence, count, first, topics bool 
 
 func (k Kind) shape() shape {
 	switch k {
-	case Record, DirectRecord, Head, Seek, GetEpoch:
+	case Record, DirectRecord, Head, Seek, GetEpoch, GetBranch:
 		return shape{known: true, address: true, subject: true, sequence: true}
 	case HeadsEnd:
 		return shape{known: true, address: true, count: true}

@@ -269,7 +269,7 @@ func TestPrefixes(t *testing.T) {
 	} {
 		all = append(all, string(bytes.Join(list, []byte(","))))
 	}
-	if d := cmp.Diff([]string{"Kp,Fp,Sp,Pp,Np", "Dc,Ec,Pc,Nc,Q,Lc", "Mt,Ht", "Dw,Ew,Nw,Yw,Tw,R,Lw", "M,H", "F,S,Q,V,G,Wr", "W,B"}, all); d != "" {
+	if d := cmp.Diff([]string{"Kp,Fp,Sp,Pp,Np", "Dc,Ec,Pc,Nc,Yc,Q,Lc", "Mt,Ht", "Dw,Ew,Nw,Yw,Tw,R,U,Lw", "M,H", "F,S,Q,V,G,Wr", "W,B"}, all); d != "" {
 		t.Error(d)
 	}
 }

@@ -29,18 +29,15 @@ type step struct {
 func (c *Consumer) follows(now time.Time, f *trackedPartition, m *Message) bool {
 	for t := range m.tips() {
 		switch {
-		case len(f.history) == 0 && t.Base < f.next && f.next <= t.Last+1: // The position came without epochs.
-			f.history = f.history.Add(t.Epoch, f.next-1)
+		case len(f.history) == 0 && len(f.skip.Ranges) == 0 && t.Base < f.next && f.next <= t.Last+1: // The position came without epochs.
+			f.note(t.Epoch, f.next-1)
 		case !f.history.hasMissed(t, f.next) && !f.hasGoneBack(m):
 		case t.Last == m.Sequence && c.precedesSubscription(now, f, m.Age):
-			f.history = f.history.Add(t.Epoch, t.Last)
+			f.note(t.Epoch, t.Last)
 			c.moveTo(now, &f.cursor, t.Last+1)
 		default:
 			if f.missed == nil {
-				f.missed = &missed{cursor: newCursor(f.Partition), branchEnd: t.Last + 1}
-				if !slices.Contains(c.catchingUp, f) {
-					c.catchingUp = append(c.catchingUp, f)
-				}
+				c.beginMissed(f, t)
 				f.plan(t)
 				c.beginStep(now, f)
 			}
@@ -60,22 +57,18 @@ func (f *trackedPartition) hasGoneBack(m *Message) bool {
 	}
 	isPublisher := m.Detail != nil && m.Detail.IsPublisher
 	isNew := m.Kind == Record && isPublisher || (m.Kind == Record || m.Kind == Head) && !m.Epoch.ID.isLeaderEpoch()
-	return isNew && m.Sequence < f.next && len(f.history) > 0 && f.history.end(m.Epoch.ID) <= m.Sequence
+	return isNew && m.Sequence < f.next && len(f.history) > 0 && f.history.endOf(m.Epoch.ID) <= m.Sequence
 }
 
-func (f *trackedPartition) noteSkip(to uint64) {
-	if f.skipped.To != f.next || f.skipped.To == 0 {
-		f.skipped.From = f.next
-	}
-	f.skipped.To = to
+// ownHistory returns the history, which begins with what the consumer has had before its first epoch.
+func (f *trackedPartition) ownHistory() History {
+	return f.history.OrBefore(max(f.resumedAt, f.noEpochEnd))
 }
 
-// undoSkip returns to the records that were skipped last, if a store offers one with an epoch. It may be of a new branch, and the
-// history has nothing that it could contradict. No record was delivered after them, so the order holds.
-func (c *Consumer) undoSkip(f *trackedPartition, head *Message) {
-	if s := f.skipped; s.To == f.next && head.Detail != nil && slices.ContainsFunc(head.Detail.Tips, func(t Tip) bool { return s.From <= t.Last && t.Last < s.To }) {
-		c.stopFetch(&f.cursor)
-		f.next, f.skipped = s.From, Range{}
+// note adds a record to the history.
+func (f *trackedPartition) note(e Epoch, sequence uint64) {
+	if e.ID != 0 || len(f.history) > 0 {
+		f.history = f.ownHistory().Add(e, sequence)
 	}
 }
 
@@ -83,18 +76,30 @@ func (c *Consumer) precedesSubscription(now time.Time, f *trackedPartition, age 
 	return c.opts.Reset != Earliest && age.duration() > elapsed(c.since(f.Subject), now)
 }
 
+func (c *Consumer) beginMissed(f *trackedPartition, t Tip) *missed {
+	f.missed = &missed{cursor: newCursor(f.Partition), branchEnd: t.Last + 1}
+	if !slices.Contains(c.catchingUp, f) {
+		c.catchingUp = append(c.catchingUp, f)
+	}
+	return f.missed
+}
+
 // plan adds the steps that fetch a tip's branch, as far back as the tip tells.
 func (f *trackedPartition) plan(t Tip) {
 	x, h := f.missed, f.history
-	from := max(t.Base, h.end(t.ID))
+	from := max(t.Base, h.endOf(t.ID))
 	x.steps = append(x.steps, step{Epoch: t.Epoch, Range: Range{from, max(from, min(t.Last+1, f.next))}})
-	switch end := h.end(t.Parent); {
+	switch end := h.endOf(t.Parent); {
 	case h.find(t.ID) != nil || t.Parent == 0 || end >= t.Base:
 	case end > 0:
 		x.steps = append(x.steps, step{Epoch: Epoch{ID: t.Parent}, Range: Range{end, t.Base}})
 	default:
-		x.steps = append(x.steps, step{Epoch: Epoch{ID: t.Parent}, Range: Range{t.Base - 1, t.Base}, isProbe: true})
+		x.probe(t.Parent, t.Base-1)
 	}
+}
+
+func (x *missed) probe(id EpochID, last uint64) {
+	x.steps = append(x.steps, step{Epoch: Epoch{ID: id}, Range: Range{last, last + 1}, isProbe: true})
 }
 
 func (x *missed) step() *step { return &x.steps[len(x.steps)-1] }
@@ -120,7 +125,7 @@ func (c *Consumer) continueMissed(now time.Time, f *trackedPartition) {
 		return
 	}
 	if !s.isProbe {
-		f.history = f.history.extend(s.Epoch, s.To)
+		f.history = f.ownHistory().Extend(s.Epoch, s.To)
 	}
 	if x.steps = x.steps[:len(x.steps)-1]; len(x.steps) > 0 {
 		c.beginStep(now, f)
@@ -129,6 +134,7 @@ func (c *Consumer) continueMissed(now time.Time, f *trackedPartition) {
 	c.endMissed(f)
 	f.markPublished(x.branchEnd - 1)
 	c.moveTo(now, &f.cursor, f.next)
+	c.fetchDoubted(now, f)
 }
 
 func (c *Consumer) endMissed(f *trackedPartition) {
@@ -143,10 +149,7 @@ func (c *Consumer) checkBranch(now time.Time, f *trackedPartition, m *Message, c
 	if c.takeMissed(now, f, m, content) {
 		return false
 	}
-	if end := f.history.end(m.Epoch.ID); end > m.Sequence {
-		if m.Sequence == f.next { // The position is that after a record of a shorter branch.
-			c.moveTo(now, &f.cursor, end)
-		}
+	if f.history.endOf(m.Epoch.ID) > m.Sequence {
 		return false
 	}
 	if c.follows(now, f, m) {
@@ -164,7 +167,7 @@ func (c *Consumer) takeMissed(now time.Time, f *trackedPartition, m *Message, co
 	}
 	switch isOld := c.precedesSubscription(now, f, m.Age); {
 	case isOld:
-		f.history = f.history.Add(m.Epoch, m.Sequence)
+		f.note(m.Epoch, m.Sequence)
 	case x.step().isProbe:
 		x.steps = x.steps[:len(x.steps)-1]
 		f.plan(Tip{m.Epoch, m.Sequence})

@@ -48,7 +48,8 @@ type cursor struct {
 	nextCheck time.Time // Time of the next check.
 	heapIndex int       // Index in fetcher.heap.
 
-	gap gap // What peers have said of the next record, if they lack it.
+	gap  gap // What peers have said of the next record, if they lack it.
+	skip skip
 
 	seek    *seek // Not nil while a consumer searches for its start.
 	bounded bool  // The records from end on are not wanted.
@@ -258,9 +259,9 @@ func (f *fetcher) rescheduleEarlier(c *cursor, due time.Time) {
 	}
 }
 
-// tick retries the fetches that are due. If a cursor's next record is permanently lost, tick calls skip and
+// tick retries the fetches that are due. If a cursor's next record is permanently lost, tick calls report and
 // advances the cursor.
-func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
+func (f *fetcher) tick(now time.Time, report func(*cursor, Skip)) {
 	for len(f.heap) > 0 && !f.heap[0].nextCheck.After(now) {
 		c := f.heap[0]
 		switch {
@@ -268,7 +269,9 @@ func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 			c.fetchFrom, c.tries, c.nextCheck = c.next, 1, now.Add(f.retry)
 			f.fix(0)
 		case f.shouldSkip(now, c):
-			skip(c, c.gap.end)
+			if from := max(c.next, c.skip.repeatTo); from < c.gap.end {
+				report(c, Skip{c.Partition, from, c.gap.end})
+			}
 			f.pass(now, c)
 		case c.seek != nil && c.tries >= c.seek.tries:
 			to := c.seek.fallback

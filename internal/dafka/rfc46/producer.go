@@ -263,7 +263,7 @@ func (p *Producer) head(kind Kind, topic []byte) Send {
 	last := p.published() - 1
 	d := &Detail{Start: p.First(), Unstored: p.opts.MinAcks == NoAcks, Members: p.members}
 	if d.Start > 0 {
-		d.ReleasedAge = p.ageOf(d.Start - 1)
+		d.ReleasedAge, d.Deleted = p.ageOf(d.Start-1), p.epochAt(d.Start-1).ID
 	}
 	return Send{Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: last, Age: p.ageOf(last), Epoch: p.epochAt(last), Detail: d}}
 }

@@ -211,8 +211,12 @@ func (r *Reader) Handle(m *Message) {
 	switch m.Kind {
 	case Fetch:
 		r.fetch(m)
-	case Seek, GetEpoch:
+	case Seek:
 		r.queueLookup(m)
+	case GetEpoch:
+		if _, ok := r.findOrDecline(m); ok {
+			r.queueLookup(m)
+		}
 	case GetEnd:
 		r.sendEnd(Partition{Subject: string(m.Topic), Address: string(m.Address)}, m)
 	case GetHeads:
@@ -241,18 +245,23 @@ func (r *Reader) queueHeadRequest(requester []byte, topics Topics) {
 // fetch queues a fetch request. Unlike the C implementation, the reader does not return one record more than
 // requested.
 func (r *Reader) fetch(m *Message) {
+	if slot, ok := r.findOrDecline(m); ok && m.Count > 0 {
+		r.fetches.add(m.Address, slot, m.Epoch.ID, m.Sequence, m.Sequence+uint64(m.Count))
+	}
+}
+
+// findOrDecline returns the partition of a requested record. If the store lacks that record, it responds so and reports false.
+func (r *Reader) findOrDecline(m *Message) (slot int, ok bool) {
 	p := Partition{Subject: string(m.Subject), Address: string(m.Topic)}
-	number, found := r.known[p]
-	if !found || r.parts[number].hidden || m.Sequence >= r.parts[number].End {
+	switch slot, ok = r.known[p]; {
+	case !ok || r.parts[slot].hidden || m.Sequence >= r.parts[slot].End:
 		r.sendEnd(p, m)
-		return
+	case r.parts[slot].next(m.Sequence) > m.Sequence:
+		r.head(slices.Clone(m.Address), &r.parts[slot], m.Sequence)
+	default:
+		return slot, true
 	}
-	switch h := &r.parts[number]; {
-	case h.next(m.Sequence) > m.Sequence:
-		r.head(slices.Clone(m.Address), h, m.Sequence)
-	case m.Count > 0:
-		r.fetches.add(m.Address, number, m.Epoch.ID, m.Sequence, m.Sequence+uint64(m.Count))
-	}
+	return 0, false
 }
 
 // sendEnd tells a requester where the store's records of a partition end.
@@ -260,7 +269,7 @@ func (r *Reader) sendEnd(p Partition, request *Message) {
 	var end uint64
 	isDenied := false // No record will be served, so the response need not wait for a busy partition to come to rest.
 	if slot, found := r.known[p]; found {
-		end, isDenied = r.parts[slot].End, r.parts[slot].hidden && request.Kind == Fetch
+		end, isDenied = r.parts[slot].End, r.parts[slot].hidden && request.Kind != GetEnd
 	}
 	if p.Address != "" && (isDenied || r.opts.IsEnd == nil || r.opts.IsEnd(p, end)) {
 		r.sends = append(r.sends, endOf(p, slices.Clone(request.Address), request.Sequence, end, &Detail{Store: r.opts.Store, Members: r.members}))

@@ -7,10 +7,7 @@ import "time"
 
 // noteOffer starts the repair of the gaps that another node can fill.
 func (w *Writer) noteOffer(now time.Time, p *writerPartition, theirs *Holding) {
-	if back := p.skipped.Within(theirs.Held()); len(back) > 0 {
-		p.next, p.skipped = back[0].From, p.skipped.Within(Span(0, back[0].From))
-		w.moveTo(now, &p.cursor, p.next)
-	}
+	w.undoSkip(now, &p.cursor, theirs)
 	if len(p.held.Gaps) > 0 && len(p.offered) < maxGaps {
 		p.offered = p.offered.Union(p.held.Gaps.Within(theirs.Held()))
 		w.repairNext(now, p)
@@ -47,7 +44,7 @@ type Shortfall struct {
 func (w *Writer) Shortfall() (s Shortfall) {
 	for _, p := range w.known {
 		s.Lag += p.end - min(p.end, max(p.next, p.expired))
-		s.Missing += p.held.Gaps.Union(p.skipped).Without(Span(0, p.expired)).Count()
+		s.Missing += p.held.Gaps.Union(p.skip.Ranges).Without(Span(0, p.expired)).Count()
 	}
 	return s
 }

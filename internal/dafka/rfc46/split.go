@@ -12,7 +12,8 @@ import (
 // Each range of consecutive records in a store is of one branch, because a writer takes no record that contradicts its neighbors.
 // So two stores differ only if the tip of some range contradicts the other store, and heads need state only the tips.
 
-// Log is what a writer reads of its store to compare branches.
+// Log is what a writer reads of its store to compare branches. If a store that only appends has deleted all its records, its Log
+// and [Writer.Stored] must still show the last one, so that no other branch continues it.
 type Log interface {
 	// Holding returns what the store has of a partition, with the tips.
 	Holding(p Partition) Holding
@@ -62,10 +63,10 @@ func (w *Writer) fits(now time.Time, p *writerPartition, c *cursor, e Epoch) boo
 	}
 	switch {
 	case c.next == p.dropped.Sequence && e.ID.Is(p.dropped.epoch) && now.Before(p.dropped.Time):
-	case before.ID.Contradicts(e.idAt(c.next - 1)):
+	case before.ID.Contradicts(e.IDAt(c.next - 1)):
 		w.queueAck(p) // The ACK shows a producer that it was rolled back.
 		w.askEpoch(now, p, c.next)
-	case c == p.repair && c.next+1 == c.end && w.opts.Log != nil && w.opts.Log.EpochAt(p.Partition, c.end).idAt(c.next).Contradicts(e.ID):
+	case c == p.repair && c.next+1 == c.end && w.opts.Log != nil && w.opts.Log.EpochAt(p.Partition, c.end).IDAt(c.next).Contradicts(e.ID):
 		w.askEpoch(now, p, c.end)
 	default:
 		c.tip = Tip{e, c.next}
@@ -78,7 +79,7 @@ func (w *Writer) fits(now time.Time, p *writerPartition, c *cursor, e Epoch) boo
 func (w *Writer) askEpoch(now time.Time, p *writerPartition, sequence uint64) {
 	if sequence != p.asked.Sequence || now.Sub(p.asked.Time) >= w.retry {
 		p.asked, p.yieldsTo = Mark{sequence, now}, ""
-		w.sends = append(w.sends, Send{Message: Message{Kind: GetEpoch, Topic: p.address, Address: w.self, Subject: p.subject, Sequence: sequence}})
+		w.getEpoch(&p.cursor, sequence)
 	}
 }
 
@@ -150,14 +151,14 @@ func (w *Writer) findSplit(now time.Time, p *writerPartition, own Tip, ownFrom u
 	if e.ID == 0 || at < e.Base {
 		e = w.opts.Log.EpochAt(p.Partition, at)
 	}
-	if !e.ID.Contradicts(other.idAt(at)) {
+	if !e.ID.Contradicts(other.IDAt(at)) {
 		return 0, false
 	}
 	split := Split{Partition: p.Partition, Range: Range{at, own.Last + 1}, Tip: cmp.Or(own.ID, e.ID), IsPartial: true}
 	for at >= other.Base {
 		split.From = max(e.Base, other.Base, ownFrom)
 		at = split.From - 1
-		if split.From == 0 || !e.idAt(at).Contradicts(other.idAt(at)) {
+		if split.From == 0 || !e.IDAt(at).Contradicts(other.IDAt(at)) {
 			split.IsPartial = false
 			break
 		}
@@ -185,6 +186,26 @@ func (w *Writer) splitLaterEpochs(now time.Time, p *writerPartition, own Tip, ow
 	}
 	if split.From < split.To {
 		w.split(now, p, split)
+	}
+}
+
+// offerBranch handles a GET-BRANCH. It splits off the records of the named range that the sender is not known to have had.
+func (w *Writer) offerBranch(now time.Time, m *Message) {
+	p, d := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}], m.Detail
+	if p == nil || d == nil || d.Store == w.opts.Store || w.opts.Log == nil || p.isSplitting || p.appending || m.Epoch.ID.isLeaderEpoch() {
+		return
+	}
+	h := w.opts.Log.Holding(p.Partition)
+	own, ok := h.Held().around(m.Sequence)
+	if !ok || !tipAt(h.Tips, m.Sequence).ID.Is(m.Epoch.ID) {
+		return
+	}
+	from := own.To
+	for e := m.Epoch; e.ID != 0 && from > own.From && !d.History.Has(Tip{e, from - 1}); e = w.opts.Log.EpochAt(p.Partition, from-1) {
+		from = max(e.Base, own.From, d.History.endOf(e.ID))
+	}
+	if from < own.To {
+		w.split(now, p, Split{Partition: p.Partition, Range: Range{from, own.To}, Tip: m.Epoch.ID})
 	}
 }
 

@@ -13,7 +13,7 @@ func ProducerPrefixes(self string) [][]byte {
 
 // ConsumerPrefixes returns the subscriptions that every consumer needs, regardless of its topics.
 func ConsumerPrefixes(self string) [][]byte {
-	return [][]byte{DirectRecord.Prefix(self), DirectHead.Prefix(self), Position.Prefix(self), End.Prefix(self), GetEnd.Prefix(""), StoreHello.Prefix(self)}
+	return [][]byte{DirectRecord.Prefix(self), DirectHead.Prefix(self), Position.Prefix(self), End.Prefix(self), EpochOf.Prefix(self), GetEnd.Prefix(""), StoreHello.Prefix(self)}
 }
 
 // TopicPrefixes returns the subscriptions that a consumer needs for one topic.
@@ -24,7 +24,10 @@ func TopicPrefixes(topic string) [][]byte {
 // WriterPrefixes returns the priority subscriptions of a store's writer, which match responses addressed to it. A C
 // store has only the first. The others let the writer discover other stores and what they hold.
 func WriterPrefixes(self string) [][]byte {
-	return [][]byte{DirectRecord.Prefix(self), DirectHead.Prefix(self), End.Prefix(self), EpochOf.Prefix(self), HeadsEnd.Prefix(self), Stores.Prefix(""), StoreHello.Prefix(self)}
+	return [][]byte{
+		DirectRecord.Prefix(self), DirectHead.Prefix(self), End.Prefix(self), EpochOf.Prefix(self), HeadsEnd.Prefix(self),
+		Stores.Prefix(""), GetBranch.Prefix(""), StoreHello.Prefix(self),
+	}
 }
 
 // PublishedPrefixes returns the writer's other subscriptions, which match everything that producers publish.

@@ -20,6 +20,9 @@ type WriterOptions struct {
 	Members  Members
 	// AppendsOnly says that the store cannot fill a gap later, so it passes none while another store is down.
 	AppendsOnly bool
+	// History returns the epochs that such a store has had, at least those that its Log has deleted. The writer does not modify
+	// the result, which is empty if they are not known.
+	History func(Partition) History
 	// Log lets the writer split off branches. It is needed if holdings have tips.
 	Log Log
 	// Retention is the store's retention time, or 0. The writer does not copy partitions that are older.
@@ -49,6 +52,8 @@ type Run struct {
 	First uint64
 	// FollowsExpired says that retention has deleted all earlier records elsewhere.
 	FollowsExpired bool
+	// Deleted is then the epoch of the last of those, if it is known.
+	Deleted EpochID
 	// Time is when the records arrived in another store, or zero if they come from the producer.
 	Time  time.Time
 	Epoch Epoch
@@ -140,9 +145,9 @@ type writerPartition struct {
 	held       Holding
 	repair     *cursor // The cursor that fills a gap, or nil.
 	offered    Ranges  // Further gaps that other nodes can fill.
-	skipped    Ranges  // Skipped records that no record follows yet, so that they are no gap.
 	appending  bool    // Records are in runs whose outcome is not known yet.
 	expired    uint64  // The records before this one have expired on some node.
+	deleted    EpochID // The epoch of the last of them.
 	seen       int     // Writer.rounds at the last message.
 	ackPending bool    // The partition is in Writer.pendingAcks.
 	run        int     // The index of the partition's open run in Writer.runs, or -1.
@@ -153,6 +158,7 @@ type writerPartition struct {
 	asked          Mark   // The last GET-EPOCH.
 	yieldsTo       string // The store whose longer branch made the writer ask, if any.
 	dropped        dropped
+	doubts         doubts
 	isSplitting    bool // The outcome of a Split is not known yet, so no record is taken.
 }
 
@@ -214,6 +220,8 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 		}
 	case Head:
 		w.head(now, m)
+	case GetBranch:
+		w.offerBranch(now, m)
 	case DirectRecord, DirectHead, End, EpochOf, StoreHello:
 		if string(m.Topic) != w.opts.Address {
 			return
@@ -226,10 +234,12 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 		case End:
 			if p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]; p != nil {
 				w.noteEnd(&p.cursor, m)
+				w.resolveDoubts(p, m)
 			}
 		case EpochOf:
 			if p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]; p != nil {
 				w.compare(now, p, m)
+				w.resolveDoubts(p, m)
 			}
 		default:
 			w.sendHello(m.Address)
@@ -240,7 +250,8 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 func (w *Writer) record(now time.Time, p *writerPartition, m *Message, content []byte, age Age) {
 	sequence := m.Sequence
 	switch c := p.cursorAt(sequence); {
-	case p.isSplitting, sequence == c.next && m.Epoch.ID != 0 && !w.fits(now, p, c, m.Epoch):
+	case p.isSplitting, sequence == c.next && !w.concludeSkip(now, c, m.Epoch):
+	case sequence == c.next && m.Epoch.ID != 0 && !w.fits(now, p, c, m.Epoch):
 	case sequence == c.next:
 		var arrived time.Time
 		if age != 0 {
@@ -260,10 +271,11 @@ func (w *Writer) record(now time.Time, p *writerPartition, m *Message, content [
 func (w *Writer) addToRun(p *writerPartition, sequence uint64, content []byte, arrived time.Time, e Epoch) {
 	if p.run < 0 || w.runs[p.run].End() != sequence || !w.runs[p.run].Time.Equal(arrived) || w.runs[p.run].Epoch != e {
 		p.run, p.appending = len(w.runs), true
-		if sequence == p.next {
-			p.skipped = nil
+		r := Run{Partition: p.Partition, First: sequence, FollowsExpired: sequence <= p.expired, Time: arrived, Epoch: e}
+		if sequence == p.expired {
+			r.Deleted = p.deleted
 		}
-		w.open(Run{Partition: p.Partition, First: sequence, FollowsExpired: sequence <= p.expired, Time: arrived, Epoch: e})
+		w.open(r)
 	}
 	r := &w.runs[p.run]
 	r.Contents = append(r.Contents, content)
@@ -320,7 +332,7 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 	// Stores must not keep reminding each other of a partition that has expired, so such a head does not count as a mention.
 	if isExpired := isStore && (h.Start >= h.End || w.hasExpired(m.Age)); !isExpired {
 		p = w.find(m)
-	} else if p != nil && p.fetchEnd == 0 && len(p.held.Gaps) == 0 {
+	} else if p != nil && p.fetchEnd == 0 && len(p.held.Gaps)+len(p.doubts) == 0 {
 		return
 	}
 	if p == nil {
@@ -330,8 +342,8 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 		p.otherStoreEnd = max(p.otherStoreEnd, h.End)
 	}
 	// Without a Detail, a store's deleted records cannot be told from those that it has missed.
-	if d := m.Detail; d != nil && (isStore || w.hasExpired(d.ReleasedAge)) {
-		p.expired = max(p.expired, h.Start)
+	if d := m.Detail; d != nil && (isStore || w.hasExpired(d.ReleasedAge)) && (h.Start > p.expired || h.Start == p.expired && h.Deleted != 0) {
+		p.expired, p.deleted = h.Start, h.Deleted
 	}
 	p.markPublished(m.Sequence)
 	w.fetchIfMissing(now, &p.cursor)
@@ -341,6 +353,7 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 	}
 	w.noteOffer(now, p, &h)
 	w.compare(now, p, m)
+	w.resolveDoubts(p, m)
 }
 
 func (w *Writer) hasExpired(age Age) bool {
@@ -378,7 +391,7 @@ func (w *Writer) Stored(now time.Time, of Partition, h Holding) {
 	if len(h.Gaps.Without(p.held.Gaps)) > 0 {
 		w.RequestHeads(now)
 	}
-	p.skipped = p.skipped.Without(Span(0, h.End))
+	p.skip.Ranges = p.skip.Without(Span(0, h.End))
 	if p.held, p.appending = h, p.run >= 0; h.End > p.next {
 		w.moveTo(now, &p.cursor, h.End)
 	}
@@ -429,7 +442,7 @@ func (w *Writer) abandon(p *writerPartition) {
 	if w.stopFetch(&p.cursor); p.repair != nil {
 		w.stopFetch(p.repair)
 	}
-	p.run, p.repair, p.offered, p.skipped, p.appending, p.tip = -1, nil, nil, nil, false, Tip{}
+	p.run, p.repair, p.offered, p.skip, p.appending, p.tip = -1, nil, nil, skip{}, false, Tip{}
 }
 
 // Forget drops all that the writer knows of a partition.
@@ -448,6 +461,7 @@ const emptyRounds = 10
 func (w *Writer) forgetExpired() {
 	w.rounds, w.last = w.rounds+1, nil
 	for _, p := range w.known {
+		p.doubts = nil
 		// Without retention, a partition whose records are all lost stays as a sign of that loss.
 		isEmpty := p.held.Start == p.held.End || w.opts.Retention > 0 && len(p.held.Held()) == 0
 		if isEmpty && !p.appending && w.rounds-p.seen > emptyRounds {
@@ -472,7 +486,7 @@ func (w *Writer) Pending() (records, bytes int) { return w.records, w.bytes }
 
 // Tick runs the timers that are due.
 func (w *Writer) Tick(now time.Time) {
-	w.tick(now, w.skip)
+	w.tick(now, w.reportSkip)
 	if now.Before(earlier(w.headRequestAt, w.recheckAt)) {
 		return
 	}
@@ -484,11 +498,10 @@ func (w *Writer) Tick(now time.Time) {
 	w.sends = append(w.sends, Send{Message: Message{Kind: GetHeads, Address: w.self}})
 }
 
-// skip reports records that no reachable node has.
-func (w *Writer) skip(c *cursor, to uint64) {
+// reportSkip reports records that no reachable node has.
+func (w *Writer) reportSkip(c *cursor, s Skip) {
 	if p := w.known[c.Partition]; c == &p.cursor {
-		p.skipped = p.skipped.Union(Span(c.next, to))
-		w.skips = append(w.skips, Skip{Partition: c.Partition, From: c.next, To: to})
+		w.skips = append(w.skips, s)
 	}
 }
 

@@ -100,16 +100,18 @@ func (l *Logs) planLogs(runs []rfc46.Run) map[int]*entry {
 		r := &runs[i]
 		end, follows := ends[r.Partition]
 		ends[r.Partition] = r.End()
-		// Recovery may take damage for a torn tail, and cut what follows it. An append to a shortened file leaves such damage.
-		for x := l.continuedBy(r); x != nil && (len(*x.holes.Load()) > 0 || l.checkInPlace(x.Log) != nil); x = l.continuedBy(r) {
+		isUnlinked := (!follows || end != r.First) && l.isUnlinked(r)
+		for x := l.continuedBy(r); x != nil && (isUnlinked && x.unlinked != x.End() || !l.isAppendable(x)); x = l.continuedBy(r) {
 			x.abandoned = true
 		}
 		if err := cmp.Or(failed[r.Partition], l.checkRun(r)); err != nil {
 			failed[r.Partition] = err
 		} else if (!follows || end != r.First) && l.continuedBy(r) == nil {
 			e := &entry{Partition: r.Partition, first: model.Offset(r.First)}
-			// A store that has earlier records keeps them, whatever another store's retention has done.
-			if h := l.Holding(r.Partition); r.FollowsExpired && !follows && len(h.Held().Within(rfc46.Span(0, r.First))) == 0 {
+			if isUnlinked {
+				e.unlinked = e.first
+			}
+			if !follows && l.beginsPartition(r) {
 				e.first = 0
 			}
 			byRun[i], fresh = e, append(fresh, e)
@@ -121,6 +123,12 @@ func (l *Logs) planLogs(runs []rfc46.Run) map[int]*entry {
 		}
 	}
 	return byRun
+}
+
+// isAppendable reports whether a log is undamaged. Recovery may take damage for a torn tail, and cut what follows it. An append to
+// a shortened file leaves such damage.
+func (l *Logs) isAppendable(x *piece) bool {
+	return len(*x.holes.Load()) == 0 && l.checkInPlace(x.Log) == nil
 }
 
 func (l *Logs) checkRun(r *rfc46.Run) error {
@@ -185,7 +193,7 @@ func (l *Logs) createLog(e *entry, start model.Offset) (*piece, error) {
 	if err != nil {
 		return nil, errors.Join(err, l.opts.FS.RemoveAll(dir)) // Each retry takes a new number.
 	}
-	x := newPiece(log, e.name, e.first)
+	x := newPiece(log, e)
 	l.partitionOf(e).add(x)
 	return x, nil
 }

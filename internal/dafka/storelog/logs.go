@@ -175,7 +175,7 @@ func (l *Logs) reopen(e *entry, r *datadir.Recovery) error {
 	default:
 		e.first = 0
 	}
-	p, x := l.partitionOf(e), newPiece(log, e.name, e.first)
+	p, x := l.partitionOf(e), newPiece(log, e)
 	p.add(x)
 	if len(x.Damaged()) > 0 { // No acknowledgement may cover what recovery has found missing.
 		l.locateDamage(p, x)

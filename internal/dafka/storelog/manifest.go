@@ -18,14 +18,19 @@ import (
 // manifestName is the manifest's key among the recovery points. No topic can have this name; see legalName.
 var manifestName = model.Partition{Topic: "__dafka_partitions"}
 
-// firstHeader is the header of a manifest record that holds piece.first in decimal digits.
-const firstHeader = "first"
+// These headers of a manifest record hold the offsets of an entry in decimal digits.
+const (
+	firstHeader    = "first"
+	unlinkedHeader = "unlinked"
+)
 
 // entry is a record of the manifest, which describes one log.
 type entry struct {
 	rfc46.Partition
 	name  model.Partition
 	first model.Offset // NoOffset if an earlier release wrote the record.
+	// unlinked is the offset of the log's first record if that is unlinked, and otherwise not positive. See [Logs.isUnlinked].
+	unlinked model.Offset
 }
 
 // openManifest opens the manifest and returns the entries whose logs exist. The others were forgotten or lost, or never
@@ -46,7 +51,8 @@ func (l *Logs) openManifest(r *datadir.Recovery) (entries []entry, err error) {
 				return fmt.Errorf("%w: %w", ErrManifest, err)
 			}
 			if name, ok := live[int32(r.Offset)]; ok && name.Topic == legalName(string(r.Key)) {
-				entries = append(entries, entry{rfc46.Partition{Subject: string(r.Key), Address: string(r.Value)}, name, firstOf(&r)})
+				of := rfc46.Partition{Subject: string(r.Key), Address: string(r.Value)}
+				entries = append(entries, entry{of, name, offsetIn(&r, firstHeader), offsetIn(&r, unlinkedHeader)})
 				delete(live, name.Index)
 			}
 		}
@@ -58,9 +64,17 @@ func (l *Logs) openManifest(r *datadir.Recovery) (entries []entry, err error) {
 	return entries, errors.Join(l.checkUnlisted(live), l.manifest.Sync())
 }
 
-func firstOf(r *record.Record) model.Offset {
+func (e *entry) headers() []record.Header {
+	all := []record.Header{{Key: firstHeader, Value: strconv.AppendInt(nil, int64(e.first), 10)}}
+	if e.unlinked > 0 {
+		all = append(all, record.Header{Key: unlinkedHeader, Value: strconv.AppendInt(nil, int64(e.unlinked), 10)})
+	}
+	return all
+}
+
+func offsetIn(r *record.Record, header string) model.Offset {
 	for _, h := range r.Headers {
-		if n, err := strconv.ParseInt(string(h.Value), 10, 64); err == nil && h.Key == firstHeader {
+		if n, err := strconv.ParseInt(string(h.Value), 10, 64); err == nil && h.Key == header {
 			return model.Offset(n)
 		}
 	}
@@ -126,8 +140,7 @@ func (l *Logs) assignNumbers(fresh []*entry) error {
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
 	for i, e := range fresh {
 		e.name = model.Partition{Topic: legalName(e.Subject), Index: int32(base) + int32(i)}
-		first := []record.Header{{Key: firstHeader, Value: strconv.AppendInt(nil, int64(e.first), 10)}}
-		if err := b.Add(record.Record{Timestamp: now, Key: []byte(e.Subject), Value: []byte(e.Address), Headers: first}); err != nil {
+		if err := b.Add(record.Record{Timestamp: now, Key: []byte(e.Subject), Value: []byte(e.Address), Headers: e.headers()}); err != nil {
 			return err
 		}
 	}

@@ -35,6 +35,7 @@ type piece struct {
 	name model.Partition
 	// first is where the log began. If it starts later now, retention has deleted all earlier records of the partition.
 	first     model.Offset
+	unlinked  model.Offset                 // That of its manifest entry.
 	stored    atomic.Int64                 // Records below this offset are stored.
 	newest    atomic.Int64                 // The greatest timestamp, or not positive if that is unknown.
 	abandoned bool                         // It is damaged, or its active segment was replaced. Only Append uses this.
@@ -42,8 +43,8 @@ type piece struct {
 	tip       atomic.Pointer[rfc46.Tip]    // A record whose epoch needs no read, usually the last one.
 }
 
-func newPiece(log *commitlog.Log, name model.Partition, first model.Offset) *piece {
-	x := &piece{Log: log, name: name, first: first}
+func newPiece(log *commitlog.Log, e *entry) *piece {
+	x := &piece{Log: log, name: e.name, first: e.first, unlinked: e.unlinked}
 	x.stored.Store(int64(log.End()))
 	x.holes.Store(new(rfc46.Ranges))
 	return x
@@ -130,7 +131,7 @@ func (p *Partition) forgetFrom(x *piece, end model.Offset) {
 	x.tip.Store(nil)
 }
 
-// updateHolding derives the holding from the pieces. It returns the records whose epochs it needs for the tips, if read lacks any.
+// updateHolding derives the holding from the pieces. It returns the records whose epochs it needs, if read lacks any.
 func (p *Partition) updateHolding(read map[uint64]rfc46.Epoch) (unread []uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -154,6 +155,10 @@ func (p *Partition) updateHolding(read map[uint64]rfc46.Epoch) (unread []uint64)
 		} else if e.ID != 0 {
 			h.Tips = append(h.Tips, rfc46.Tip{Epoch: e, Last: r.To - 1})
 		}
+	}
+	var ok bool
+	if h.Deleted, ok = p.deletedEpochLocked(&h, read); !ok {
+		unread = append(unread, h.Start)
 	}
 	if len(unread) == 0 {
 		p.holding.Store(&h)
