@@ -137,6 +137,16 @@ func (c *batchChecker) claimedSize(pos int64) int64 {
 	return sc.size
 }
 
+// baseAt returns the base offset that the header at a position claims, or otherwise if there is none.
+func (c *batchChecker) baseAt(pos int64, otherwise model.Offset) model.Offset {
+	sc := newScanner(c.file, pos, c.end)
+	defer sc.close()
+	if sc.next() {
+		return sc.header.BaseOffset()
+	}
+	return otherwise
+}
+
 // findBatch returns the position of the first intact batch after the damaged one at pos, or c.end. Its base offset must
 // lie in [from, to). verify is batchAt or a stricter form of it, and pace is called as the search advances.
 func (c *batchChecker) findBatch(pos int64, from, to model.Offset, verify func(int64) (int64, error, error), pace func(int64) error) (int64, error) {

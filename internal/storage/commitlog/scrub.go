@@ -220,6 +220,9 @@ type scrubbed struct {
 	gap bool
 }
 
+// gaplessEnd returns where the batch would end if no gap preceded it.
+func (s scrubbed) gaplessEnd() model.Offset { return s.after + s.offsets }
+
 // walk verifies all batches. After a damaged batch it continues with the next intact one. That keeps the damaged
 // ranges as small as possible, which matters because another replica may be damaged right next to them.
 func (x *segmentScrub) walk() error {
@@ -231,6 +234,9 @@ func (x *segmentScrub) walk() error {
 		}
 		b, next := x.checker.header, x.summary.end
 		switch {
+		case bad != nil && previous.gap && previous.gaplessEnd() < next && x.checker.baseAt(pos, model.NoOffset) == previous.gaplessEnd():
+			// Damage would hardly produce just that offset, so the gap before the previous batch is not real.
+			x.addDamage(previous.position, previous.after, bad)
 		case bad != nil:
 			x.addDamage(pos, next, bad)
 		case b.BaseOffset() < next && previous.gap:
@@ -238,7 +244,7 @@ func (x *segmentScrub) walk() error {
 			// damaged in any case. This batch is accepted only if its neighbours confirm it: the previous batch would
 			// exactly fill the gap before it, and the next batch begins where it ends.
 			x.addDamage(previous.position, previous.after, errInvalidHeader)
-			if previous.after+previous.offsets == b.BaseOffset() && x.baseAt(pos+size) == b.End() {
+			if previous.gaplessEnd() == b.BaseOffset() && x.checker.baseAt(pos+size, x.end) == b.End() {
 				previous.gap = false
 				continue
 			}
@@ -343,16 +349,6 @@ func (x *segmentScrub) skipDamage(pos, size int64) (int64, error) {
 		return pos + size, nil
 	}
 	return x.checker.findBatch(pos, x.summary.end, x.end, x.batchAt, x.paceTo)
-}
-
-// baseAt returns the base offset that the header at a position claims, or where the segment ends.
-func (x *segmentScrub) baseAt(pos int64) model.Offset {
-	sc := newScanner(x.checker.file, pos, x.size)
-	defer sc.close()
-	if sc.next() {
-		return sc.header.BaseOffset()
-	}
-	return x.end
 }
 
 // checkEnd verifies that no records are missing after the last batch.

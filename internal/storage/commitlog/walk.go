@@ -100,8 +100,8 @@ func (w *walk) checkBaseOffset(pos, size int64) (bad, err error) {
 	}
 	// A gap precedes the batch. If its base offset is too high, the batch overlaps whatever follows it. So compare its
 	// end with the base offset of the next batch or segment.
-	following := w.nextBase
-	if fillsGap := w.offset+(end-base) == w.nextBase; w.mayOverlap && !fillsGap {
+	following, gaplessEnd := w.nextBase, w.offset+(end-base)
+	if w.mayOverlap && gaplessEnd != w.nextBase {
 		following = model.NoOffset
 	}
 	if pos+size < w.end {
@@ -112,6 +112,8 @@ func (w *walk) checkBaseOffset(pos, size int64) (bad, err error) {
 		}
 		if damaged == nil {
 			following = w.header.BaseOffset()
+		} else if w.baseAt(pos+size, model.NoOffset) == gaplessEnd { // Damage would hardly produce just that offset.
+			following = gaplessEnd
 		}
 		w.header = own
 	}
