@@ -26,8 +26,10 @@ func (h *harness) wait(d time.Duration) {
 }
 
 // flip damages the first segment of a log.
-func (h *harness) flip(log string, at int64) {
-	f, err := h.mem.OpenWrite("/store/" + log + "/" + commitlog.FileName(0, ".log"))
+func (h *harness) flip(log string, at int64) { h.flipIn(log, ".log", at) }
+
+func (h *harness) flipIn(log, suffix string, at int64) {
+	f, err := h.mem.OpenWrite("/store/" + log + "/" + commitlog.FileName(0, suffix))
 	h.ok(err)
 	b := []byte{0}
 	_, err = f.ReadAt(b, at)
@@ -75,6 +77,39 @@ func TestDamagedBaseOffsetDoesNotRenumberRecords(t *testing.T) {
 	h.append(run(p, 10, 10))
 	h.flip("a-0", size+7)
 	h.reopenOn(h.mem.KillClone()).expect(p, 0, 0, 10)
+}
+
+// The next batch would show that a base offset is too high, but it is damaged too.
+func TestDamagedBaseOffsetBeforeDamageDoesNotRenumberRecords(t *testing.T) {
+	for _, isKilled := range []bool{false, true} {
+		h, p := newHarness(t, Options{Sync: true}), part("a", "P")
+		h.append(run(p, 0, 10))
+		size := h.find(p).Bytes()
+		h.append(run(p, 10, 10), run(p, 20, 60), run(p, 80, 10))
+		h.flip("a-0", 7)
+		if h.flip("a-0", size+100); isKilled {
+			h = h.reopenOn(h.mem.KillClone())
+		}
+		h.wait(scrubPause)
+		h.expectGaps(p, rfc46.Span(0, 20))
+		h.expect(p, 0, 20, 90)
+	}
+}
+
+func TestDamagedLogExpiresDespiteItsTimeIndex(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true, Age: time.Hour, SegmentBytes: 4000}), part("a", "P")
+	h.mem.SetClock(func() int64 { return h.now.UnixMilli() })
+	h.append(run(p, 0, 10), run(p, 10, 10), run(p, 20, 20))
+	h.restart()
+	h.flip("a-0", 100)
+	h.flipIn("a-0", ".timeindex", 1)
+	h.restart()
+	for range 4 {
+		h.wait(time.Hour)
+	}
+	if got := h.logs.Holding(p); got.Start != 40 {
+		t.Errorf("holds %+v", got)
+	}
 }
 
 func TestDamagedManifestRecordCostsOneLog(t *testing.T) {

@@ -69,7 +69,8 @@ func (l *Logs) apply(now time.Time, p *Partition, log *piece, r commitlog.Retent
 	if err == nil {
 		err = l.delete(now, p, log, r)
 	}
-	if l.logRetentionError(err); err != nil {
+	// Beside damaged batches, a log believes its time index, which may be damaged too.
+	if l.logRetentionError(err); err != nil || r.Age > 0 && r.Limit == log.storedEnd() && len(log.Damaged()) > 0 {
 		l.expireDamaged(now, p, log)
 	}
 }
@@ -91,7 +92,7 @@ func (l *Logs) nextRetentionCheck(now time.Time, log *commitlog.Log) time.Time {
 		return soon
 	}
 	if o, err := log.Oldest(); err == nil {
-		if due := time.UnixMilli(o.Time).Add(l.opts.Age); due.After(now) {
+		if due := time.UnixMilli(min(o.Time, now.UnixMilli())).Add(l.opts.Age); due.After(now) {
 			return due
 		}
 	}
