@@ -16,6 +16,8 @@ type storeAck struct {
 	node    string // The address of the node that sent the last ACK.
 	end     uint64 // One past the last acknowledged sequence number.
 	checked uint64 // The restarts before this sequence number need no check.
+	// unprovenSince is when the store began to acknowledge deleted records of an unknown epoch, or zero.
+	unprovenSince time.Time
 }
 
 // maxStores is the number of distinct stores tracked. Further stores' acknowledgements are ignored.
@@ -40,6 +42,8 @@ func (p *Producer) ack(m *Message, from string) {
 	}
 	if m.Detail == nil { // Such a store does not respond to a SEEK.
 		end, a.checked = max(a.end, end), MaxSequence+1
+	} else if !p.checkDeleted(a, m.Detail) {
+		return
 	} else if gap, ok := m.Detail.Gaps.From(p.First()); ok {
 		end = min(end, gap.From)
 	}
@@ -55,6 +59,23 @@ func (p *Producer) isContradicted(ack *Message) bool {
 		if t.Last+1 >= p.First() && t.ID.Contradicts(p.epochAt(t.Last).ID) {
 			return true
 		}
+	}
+	return false
+}
+
+// checkDeleted reports whether the buffered records that a store has deleted were these very records. If the store does not
+// know, it will never take them, so they need a new partition unless other stores acknowledge them.
+func (p *Producer) checkDeleted(a *storeAck, d *Detail) bool {
+	switch own := p.epochAt(d.Start - 1).ID; {
+	case d.Start <= max(p.First(), a.end) || own == 0 || own.Is(d.Deleted):
+		a.unprovenSince = time.Time{}
+		return true
+	case d.Deleted != 0:
+		p.abandoned = ErrRolledBack
+	case a.unprovenSince.IsZero():
+		a.unprovenSince = p.now
+	case p.now.Sub(a.unprovenSince) >= p.opts.ConfirmTimeout:
+		p.abandoned = ErrUnconfirmed
 	}
 	return false
 }

@@ -129,12 +129,9 @@ func (w *Writer) resolveDoubts(p *writerPartition, m *Message) {
 		return
 	}
 	had := w.opts.History(p.Partition)
-	isInLog := func(sequence uint64) bool { return w.opts.Log.EpochAt(p.Partition, sequence).ID != 0 }
 	for _, t := range m.storeTips() {
-		if len(had) == 0 || t.Last >= p.held.End || t.ID.isLeaderEpoch() || m.Detail.Store == w.opts.Store || had.Has(t) {
-			continue
-		}
-		if !isInLog(t.Last) && !isInLog(t.Last+1) { // Otherwise the other store compares the two.
+		isPassed := t.Last < p.held.End && !t.ID.isLeaderEpoch() && m.Detail.Store != w.opts.Store
+		if isPassed && len(had) > 0 && !had.Has(t) && !w.isSettledByLog(p.Partition, t) {
 			w.raiseDoubt(&p.cursor, &p.doubts, t)
 		}
 	}
@@ -144,4 +141,11 @@ func (w *Writer) resolveDoubts(p *writerPartition, m *Message) {
 			Kind: GetBranch, Address: p.address, Subject: p.subject, Sequence: t.Last, Epoch: t.Epoch, Detail: &Detail{Store: w.opts.Store, History: had},
 		}})
 	}
+}
+
+// isSettledByLog reports whether the writer's own records agree with another store's tip, or let that store compare the two.
+// The first one does not let it, because the Log may only remember that record.
+func (w *Writer) isSettledByLog(p Partition, t Tip) bool {
+	own := w.opts.Log.EpochAt(p, t.Last).ID
+	return own.Is(t.ID) || own != 0 && t.Last > w.opts.Log.Holding(p).Start || w.opts.Log.EpochAt(p, t.Last+1).IDAt(t.Last).Is(t.ID)
 }

@@ -65,6 +65,8 @@ func (h History) Extend(e Epoch, to uint64) History {
 	}
 	if parent := h.find(e.Parent); parent != nil && parent.To == e.Base {
 		parent.IsLeaf = false
+	} else if len(h) == 0 && e.Parent != 0 && e.Base > 0 { // The node starts here, so it has passed the parent.
+		h = append(h, Stretch{Epoch: e.Parent, From: e.Base - 1, To: e.Base})
 	}
 	return append(h.thin().limitLeaves(maxTips), Stretch{e.ID, e.Base, to, true})
 }

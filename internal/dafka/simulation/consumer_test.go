@@ -1,8 +1,8 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
@@ -22,17 +22,38 @@ type consumer struct {
 	next         map[rfc46.Partition]uint64
 	skipped      map[rfc46.Partition]rfc46.Ranges
 	histories    map[rfc46.Partition]rfc46.History
-	got          map[record]bool
 	delivered    map[string]bool // After a rollback, a record may also come with another epoch, or in a branch.
+	inbox
+}
+
+// inbox has the records that have reached a consumer or the bridge.
+type inbox struct {
+	got map[record]bool
 	// destroyed are the records that it skipped while no store had a copy. A backup may bring them back too late.
 	destroyed map[record]bool
 }
 
+func newInbox() inbox { return inbox{map[record]bool{}, map[record]bool{}} }
+
+func (x inbox) lacks(r record) bool { return !x.got[r] && !x.destroyed[r] }
+
+func (x inbox) noteSkips(w *simulation, skips []rfc46.Skip) {
+	for _, s := range skips {
+		w.events["skip"]++
+		origin, _ := s.Origin()
+		for r := range w.storedBy {
+			if r.Partition == origin && s.From <= r.sequence && r.sequence < s.To && !w.hasIntactCopy(r) {
+				x.destroyed[r] = true
+			}
+		}
+	}
+}
+
 func (w *simulation) addConsumer(reset rfc46.Reset, topic string) *consumer {
-	c := &consumer{w: w, clock: w.newClock(), reset: reset, topic: topic, subscribedAt: w.now, next: map[rfc46.Partition]uint64{}, got: map[record]bool{}}
+	c := &consumer{w: w, clock: w.newClock(), reset: reset, topic: topic, subscribedAt: w.now, next: map[rfc46.Partition]uint64{}, inbox: newInbox()}
 	c.histories, c.delivered = map[rfc46.Partition]rfc46.History{}, map[string]bool{}
 	c.skipped = map[rfc46.Partition]rfc46.Ranges{}
-	c.since, c.destroyed = map[string]time.Time{topic: c.clock()}, map[record]bool{}
+	c.since = map[string]time.Time{topic: c.clock()}
 	w.consumers = append(w.consumers, c)
 	c.start()
 	return c
@@ -41,7 +62,9 @@ func (w *simulation) addConsumer(reset rfc46.Reset, topic string) *consumer {
 func (c *consumer) start() {
 	address, histories := c.w.newID("C"), map[rfc46.Partition]rfc46.History{}
 	for p, h := range c.histories {
-		histories[p] = slices.Clone(h)
+		text, err := h.MarshalText()
+		c.w.must(cmp.Or(err, h.UnmarshalText(text)))
+		histories[p] = h
 	}
 	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{
 		Address: address, Reset: c.reset, Positions: c.next, Histories: histories, Since: c.since, GapTimeout: gapTimeout, Chunk: 7, HeadRequestInterval: headInterval,
@@ -78,13 +101,8 @@ func (c *consumer) drain() {
 		c.w.t.Logf("%s skips %v and delivers %v", c.node.address, out.Skips, out.Deliveries)
 	}
 	c.w.events["stall"] += len(out.Stalls)
+	c.noteSkips(c.w, out.Skips)
 	for _, s := range out.Skips {
-		c.w.events["skip"]++
-		for r := range c.w.storedBy {
-			if origin, _ := s.Origin(); r.Partition == origin && s.From <= r.sequence && r.sequence < s.To && !c.w.hasIntactCopy(r) {
-				c.destroyed[r] = true
-			}
-		}
 		c.skipped[s.Partition] = c.skipped[s.Partition].Union(rfc46.Span(s.From, s.To))
 	}
 	for _, d := range out.Deliveries {
@@ -92,7 +110,7 @@ func (c *consumer) drain() {
 		if !c.wants(r) || !c.w.published[r] {
 			c.w.fatalf("a consumer of %q gets %v", c.topic, r)
 		}
-		key, hasForgotten := fmt.Sprint(d.Partition, d.Sequence, d.Epoch), len(c.histories[d.Partition]) == 16 && c.w.rolledBack[d.Address]
+		key, hasForgotten := fmt.Sprint(d.Partition, d.Sequence, d.Epoch), len(c.histories[d.Partition]) > 96 && c.w.mayBeInDoubt(d.Address)
 		if c.delivered[key] && !hasForgotten {
 			c.w.fatalf("%s gets %v twice", c.node.address, r)
 		}
@@ -107,14 +125,14 @@ func (c *consumer) drain() {
 
 func (c *consumer) wants(r record) bool { return c.topic == "" || c.topic == r.Subject }
 
-// advance verifies that the consumer passes records only with a report, and keeps their order, unless the partition has branches.
+// advance verifies that the consumer passes records only with a report, and keeps their order, unless the partition may have branches.
 func (c *consumer) advance(p rfc46.Partition, sequence uint64) {
 	next, known := c.next[p]
 	if !known {
 		_, next = p.Origin()
 	}
 	isInOrder := sequence >= next && len(rfc46.Span(next, sequence).Without(c.skipped[p])) == 0
-	if !isInOrder && (known || c.reset == rfc46.Earliest) && !c.w.rolledBack[p.Address] {
+	if !isInOrder && (known || c.reset == rfc46.Earliest) && !c.w.mayBeInDoubt(p.Address) {
 		c.w.fatalf("%v: %s gets %d instead of %d", p, c.node.address, sequence, next)
 	}
 	c.next[p] = sequence + 1
@@ -122,7 +140,7 @@ func (c *consumer) advance(p rfc46.Partition, sequence uint64) {
 
 // check returns an error if a record is due to the consumer but has not arrived.
 func (c *consumer) check(r record) error {
-	if isOld := c.reset != rfc46.Earliest && c.w.publishedAt[r.content].Before(c.subscribedAt); c.wants(r) && !isOld && !c.got[r] && !c.destroyed[r] {
+	if isOld := c.reset != rfc46.Earliest && c.w.publishedAt[r.content].Before(c.subscribedAt); c.wants(r) && !isOld && c.lacks(r) {
 		return fmt.Errorf("%s with policy %d lacks %v, and is at %d", c.node.address, c.reset, r, c.machine.Positions()[r.Partition])
 	}
 	return nil

@@ -35,10 +35,13 @@ type simulation struct {
 	producers   []*producer
 	consumers   []*consumer
 	publisher   *publisher
+	bridge      *bridge // Nil in some seeds.
 	published   map[record]bool
 	publishedAt map[string]time.Time // By content.
 	storedBy    map[record]map[string]bool
 	expired     map[rfc46.Partition]uint64 // The highest start that any store has had.
+	deleted     map[record]bool            // The records that were old enough when a store's start passed them.
+	asked       map[string]bool            // The addresses for which a node has had reason to ask for an epoch that no store has.
 	rolledBack  map[string]bool            // The addresses of the producers that were rolled back.
 	topics      []string
 	minAcks     int
@@ -190,6 +193,12 @@ func (w *simulation) deliver(l *connection) {
 	if *trace {
 		w.t.Logf("%s %s <- %s: %c %s %s %d +%d first %d age %d %+v %+v %s",
 			w.now.Format("04:05.000"), l.to.address, l.peer, m.Kind, m.Topic, m.Address, m.Sequence, m.Count, m.First, m.Age, m.Epoch, m.Detail, content)
+	}
+	if m.Kind == rfc46.GetBranch {
+		w.events["branch for the bridge"]++
+	}
+	if m.Kind == rfc46.GetEpoch && !w.asked[string(m.Topic)] {
+		w.asked[string(m.Topic)] = w.isGone(rfc46.Partition{Subject: string(m.Subject), Address: string(m.Topic)}, m.Sequence)
 	}
 	l.to.handle(&m, content, l.peer)
 }

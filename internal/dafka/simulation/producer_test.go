@@ -100,7 +100,7 @@ func (p *producer) buffer(r record) {
 func (p *producer) checkReleased() {
 	for ; len(p.unacked) > 0 && p.unacked[0].sequence < p.machine.First(); p.unacked = p.unacked[1:] {
 		r, need := p.unacked[0], p.w.minAcks
-		if r.sequence < p.w.expired[r.Partition] {
+		if p.w.deleted[r] {
 			continue
 		}
 		if p.w.events["release"]++; len(p.w.storedBy[r]) < need {
@@ -183,9 +183,7 @@ func (p *producer) rebootOrRollBack() {
 
 func (p *producer) reboot() {
 	p.crash()
-	if w := p.w; w.destroys || w.retention > 0 {
-		w.advance(time.Second) // Only the clock tells a branch from one that no store has any more, as docs/dafka.md says.
-	} else if was := p.clock; p.isRolledBack && w.shouldFail(2) {
+	if was := p.clock; p.isRolledBack && p.w.shouldFail(2) {
 		p.clock = func() time.Time { return was().Add(-time.Hour) }
 	}
 	p.disk.Remount()

@@ -59,12 +59,12 @@ func newSimulation(t testing.TB, seed uint64, events map[string]int) *simulation
 	w := &simulation{
 		t: t, seed: seed, events: events, rng: rand.New(rand.NewPCG(seed, 6)), now: time.UnixMilli(1_800_000_000_000), tower: true,
 		published: map[record]bool{}, publishedAt: map[string]time.Time{}, storedBy: map[record]map[string]bool{},
-		expired: map[rfc46.Partition]uint64{}, rolledBack: map[string]bool{},
+		expired: map[rfc46.Partition]uint64{}, deleted: map[record]bool{}, asked: map[string]bool{}, rolledBack: map[string]bool{},
 	}
 	w.topics = []string{"", "id", "idle", "x"}[:2+w.rng.IntN(3)]
 	w.queueLimit = 5 + w.rng.IntN(100)
 	w.loss = []int{0, 10, 100, 300}[w.rng.IntN(4)]
-	w.retention = []time.Duration{0, 0, 0, 20 * time.Second}[w.rng.IntN(4)]
+	w.retention = []time.Duration{0, 0, 20 * time.Second}[w.rng.IntN(3)]
 	w.destroys = w.rng.IntN(3) > 0
 	w.rollsBack, w.confirmsNothing = w.rng.IntN(3) > 0, w.rng.IntN(3) == 0
 	w.publisher = &publisher{w: w, Partition: rfc46.Partition{Subject: pick(w, w.topics[1:]), Address: "published"}}
@@ -73,10 +73,18 @@ func newSimulation(t testing.TB, seed uint64, events map[string]int) *simulation
 	}
 	stores := 1 + w.rng.IntN(3)
 	w.minAcks = 1 + w.rng.IntN(stores)
-	for range stores {
+	hasArchive := w.rng.IntN(2) == 0
+	for i := range stores {
 		s := &store{w: w, clock: w.newClock(), id: w.newID("S"), location: w.newID("host"), disk: newDisk()}
+		if i != 1 || !hasArchive {
+			s.retention = w.retention
+		}
 		w.stores = append(w.stores, s)
 		s.start()
+	}
+	if w.rng.IntN(2) == 0 {
+		w.bridge = &bridge{w: w, clock: w.newClock(), logs: map[rfc46.Partition]emptyLog{}, inbox: newInbox()}
+		w.bridge.start()
 	}
 	w.faultsStopped = true
 	w.runQuietly(2 * time.Second) // The first stores meet.
@@ -163,7 +171,13 @@ func (w *simulation) injectFault() {
 		w.publisher.failOver()
 	case n < 66 && p.disk != nil && w.rollsBack:
 		w.growBranches(p)
-	case n < 75:
+	case n < 67 && p.disk != nil && w.rollsBack:
+		w.rollBackSite(p)
+	case n < 68 && p.disk != nil && w.shouldFail(10):
+		w.rebootOften(p, 120)
+	case n < 70:
+		w.setBridge(w.rng.IntN(3) > 0)
+	case n < 78:
 		w.breakConnection()
 	case len(w.nodes) > 0:
 		pick(w, w.nodes).stalled = w.rng.IntN(4) == 0
@@ -212,6 +226,69 @@ func (w *simulation) growBranches(p *producer) {
 	}
 }
 
+// rollBackSite returns a producer and some stores to a common snapshot, while the nodes that know better are down.
+func (w *simulation) rollBackSite(p *producer) {
+	snapshot, backups := p.disk.KillClone(), map[*store]disk{}
+	for _, s := range w.stores {
+		if s.stop(); w.destroys && w.shouldFail(2) {
+			backups[s] = s.disk.clone()
+		}
+		if backups[s].Mem != nil || w.shouldFail(2) {
+			s.start()
+		}
+	}
+	w.setBridge(true)
+	w.rebootOften(p, 1+w.rng.IntN(4))
+	w.runQuietly(time.Duration(w.rng.IntN(3)) * w.retention)
+	if len(w.consumers) < 4 {
+		w.addConsumer(rfc46.Reset(w.rng.IntN(3)), p.Subject)
+	}
+	w.rebootOften(p, w.rng.IntN(4))
+	p.crash()
+	for _, s := range w.stores {
+		wasDown := s.logs == nil
+		if s.stop(); backups[s].Mem != nil {
+			s.disk = backups[s]
+		}
+		if wasDown || backups[s].Mem != nil {
+			s.start()
+		}
+	}
+	for _, c := range w.consumers {
+		if c.node != nil {
+			c.stopOrStart()
+		}
+	}
+	w.setBridge(false)
+	p.disk, p.isRolledBack = snapshot, true
+	w.rebootOften(p, 1+w.rng.IntN(6))
+	p.crash()
+	if w.shouldFail(2) {
+		p.disk.MarkAsCopy() // No node meets this producer again.
+	}
+}
+
+// rebootOften publishes a few records in each of so many epochs.
+func (w *simulation) rebootOften(p *producer, epochs int) {
+	w.tower = true
+	for range epochs {
+		p.reboot()
+		for range 1 + w.rng.IntN(3) {
+			p.publish()
+		}
+		w.runQuietly(3 * time.Second)
+	}
+}
+
+func (w *simulation) setBridge(isUp bool) {
+	if w.bridge == nil {
+		return
+	}
+	if w.bridge.stop(); isUp {
+		w.bridge.start()
+	}
+}
+
 // stopFaults starts the nodes that are down.
 func (w *simulation) stopFaults() {
 	w.faultsStopped, w.tower = true, true
@@ -227,6 +304,9 @@ func (w *simulation) stopFaults() {
 		if p.node == nil {
 			p.start()
 		}
+	}
+	if w.bridge != nil && w.bridge.node == nil {
+		w.bridge.start()
 	}
 	if w.publisher.node == nil && w.publisher.epoch > 0 {
 		w.publisher.start()
@@ -264,8 +344,13 @@ func (w *simulation) checkRecords() (err error) {
 		}
 	}
 	for _, r := range intact {
+		if w.bridge != nil {
+			err = cmp.Or(err, w.bridge.check(r))
+		}
 		for _, s := range w.stores {
-			err = cmp.Or(err, s.check(r))
+			if s.wants(r) {
+				err = cmp.Or(err, s.check(r))
+			}
 		}
 	}
 	return err
@@ -278,7 +363,7 @@ func (w *simulation) hasIntactCopy(r record) bool {
 // intactRecords returns the records of which some store must have a copy, in order.
 func (w *simulation) intactRecords() (all []record) {
 	for r := range w.storedBy {
-		if r.sequence >= w.expired[r.Partition] && w.hasIntactCopy(r) {
+		if !w.deleted[r] && w.hasIntactCopy(r) {
 			all = append(all, r)
 		}
 	}
@@ -314,8 +399,9 @@ func (w *simulation) rollBackProducers() {
 
 // checkIdle verifies that stores forget what has expired, and that no records keep moving.
 func (w *simulation) checkIdle() error {
+	allExpire := !slices.ContainsFunc(w.stores, func(s *store) bool { return s.retention == 0 })
 	for _, s := range w.stores {
-		if n := max(len(s.logs.Partitions()), s.writer.Partitions()); w.retention > 0 && n > len(w.producers) {
+		if n := max(len(s.logs.Partitions()), s.writer.Partitions()); allExpire && n > len(w.producers) {
 			return fmt.Errorf("%s still has %d partitions", s.id, n)
 		}
 	}
@@ -345,17 +431,35 @@ func (w *simulation) checkNewConsumer() {
 // noteExpired verifies that a store takes only old records for deleted by retention.
 func (w *simulation) noteExpired(p rfc46.Partition, start uint64) {
 	p, first := p.Origin()
-	if start <= max(first, w.expired[p]) {
+	if start <= first {
 		return
 	}
-	if w.expired[p] = start; w.rolledBack[p.Address] && w.retention > 0 {
-		return // Another branch may have younger records with these sequence numbers.
-	}
+	w.expired[p] = max(w.expired[p], start)
 	for r := range w.published {
-		if r.Partition == p && r.sequence < start && (w.retention == 0 || w.now.Sub(w.publishedAt[r.content]) < w.retention-time.Millisecond) {
+		switch {
+		case r.Partition != p || r.sequence >= start:
+		case w.retention > 0 && w.now.Sub(w.publishedAt[r.content]) >= w.retention-time.Millisecond:
+			w.deleted[r] = true
+		case w.retention == 0 || !w.rolledBack[p.Address]: // Otherwise the record may be of another branch.
 			w.fatalf("%v has expired too early", r)
 		}
 	}
+}
+
+// mayBeInDoubt reports whether a producer's partition has branches, or has had a range that no record continued.
+func (w *simulation) mayBeInDoubt(address string) bool {
+	return w.rolledBack[address] || w.asked[address]
+}
+
+// isGone reports whether a record was stored, and has been deleted or destroyed since. A producer that confirms nothing may also
+// begin further epochs before any store has the record.
+func (w *simulation) isGone(p rfc46.Partition, sequence uint64) bool {
+	for r := range w.published {
+		if r.Partition == p && r.sequence == sequence && (w.confirmsNothing || len(w.storedBy[r]) > 0) && (w.deleted[r] || !w.hasIntactCopy(r)) {
+			return true
+		}
+	}
+	return false
 }
 
 // isEverywhere reports whether all stores have all records of a producer.

@@ -29,11 +29,14 @@ func newDisk() disk {
 	return d
 }
 
+func (d disk) clone() disk { return disk{d.KillClone(), maps.Clone(d.intact)} }
+
 // store is a writer and a reader on a directory.
 type store struct {
 	w            *simulation
 	clock        func() time.Time
 	id, location string
+	retention    time.Duration
 	members      *mesh.MembersFile
 	disk, backup disk
 	logs         *storelog.Logs // Nil while it is down.
@@ -66,19 +69,26 @@ func (s *store) start() {
 	s.disk.SetCapacity(0)
 	s.disk.SetClock(func() int64 { return s.clock().UnixMilli() })
 	logs, err := storelog.Open("/s", storelog.Options{
-		FS: vfs.NewFaulty(s.disk.Mem, s.countOperation), Sync: true, SegmentBytes: 1500, Age: w.retention, Now: s.clock, Log: s.log(),
+		FS: vfs.NewFaulty(s.disk.Mem, s.countOperation), Sync: true, SegmentBytes: 1500, Age: s.retention, Now: s.clock, Log: s.log(),
 	})
 	w.must(err)
 	s.logs, s.records = logs, logs.NewReader()
 	s.members = &mesh.MembersFile{FS: s.disk.Mem, Dir: "/s", Log: s.log()}
 	s.writer = rfc46.NewWriter(s.clock(), rfc46.WriterOptions{
-		Address: s.id, Reader: reader, Retention: w.retention, Chunk: 7, HeadRequestInterval: headInterval, Location: s.location, Members: s.members.Load(), Log: logs,
+		Address: s.id, Reader: reader, Retention: s.retention, Chunk: 7, HeadRequestInterval: headInterval, Location: s.location, Members: s.members.Load(), Log: logs,
 	})
 	s.reader = rfc46.NewReader(rfc46.ReaderOptions{Address: reader, Writer: s.id})
 	logs.Report(s.clock(), s.writer)
+	starts := map[rfc46.Partition]uint64{}
+	for _, p := range logs.Partitions() {
+		starts[p.Partition] = p.Holding().Start
+	}
 	logs.Watch(func(p rfc46.Partition) {
 		s.reader.SetHolding(p, logs.Holding(p))
-		w.noteExpired(p, logs.Holding(p).Start)
+		if start := logs.Holding(p).Start; start != starts[p] {
+			starts[p] = start
+			w.noteExpired(p, start)
+		}
 	})
 	for _, r := range s.rejected {
 		if s.check(r) == nil {
@@ -142,7 +152,7 @@ func (s *store) turn() bool {
 
 func (s *store) split(splits []rfc46.Split) {
 	for _, split := range splits {
-		if s.w.events[fmt.Sprint("split, lost at source: ", split.IsLostAtSource())]++; !s.w.rolledBack[split.Address] {
+		if s.w.events[fmt.Sprint("split, lost at source: ", split.IsLostAtSource())]++; !s.w.mayBeInDoubt(split.Address) {
 			s.w.fatalf("%s splits %+v, which has one branch", s.id, split)
 		}
 	}
@@ -266,7 +276,7 @@ func (s *store) destroy() {
 		s.id, s.disk, s.backup = s.w.newID("S"), newDisk(), disk{}
 		s.w.events["replacement"]++
 	case s.backup.Mem == nil:
-		s.backup = disk{s.disk.KillClone(), maps.Clone(s.disk.intact)}
+		s.backup = s.disk.clone()
 	default:
 		s.stop()
 		s.disk, s.backup = s.backup, disk{}
@@ -319,6 +329,11 @@ func (s *store) logFiles() (names []string) {
 		}
 	}
 	return names
+}
+
+// wants reports whether the store must copy a record. It need not if that is too old for it, or if any store has deleted its number.
+func (s *store) wants(r record) bool {
+	return r.sequence >= s.w.expired[r.Partition] && (s.retention == 0 || s.w.now.Sub(s.w.publishedAt[r.content]) < s.retention)
 }
 
 // check returns an error unless the store claims a record and serves it, in its partition or in a branch of that.

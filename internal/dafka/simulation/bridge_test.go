@@ -1,0 +1,113 @@
+package simulation
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+)
+
+// bridge is a store that only appends, and whose Kafka consumers delete each record once they have read it. So only its history
+// tells it what it has had. Its ACLs let it serve nothing, and the producers do not get its acknowledgements.
+type bridge struct {
+	w       *simulation
+	clock   func() time.Time
+	node    *node // Nil while it is down.
+	writer  *rfc46.Writer
+	members rfc46.Members
+	logs    map[rfc46.Partition]emptyLog
+	inbox
+}
+
+// emptyLog is what remains of a Kafka partition.
+type emptyLog struct {
+	end     uint64
+	history rfc46.History
+}
+
+const bridgeID = "bridge"
+
+func (b *bridge) start() {
+	address := b.w.newID("B")
+	b.writer = rfc46.NewWriter(b.clock(), rfc46.WriterOptions{
+		Address: address, Store: bridgeID, Members: b.members, AppendsOnly: true, Log: b, GapTimeout: gapTimeout, Chunk: 7, HeadRequestInterval: headInterval,
+		History: func(p rfc46.Partition) rfc46.History { return b.logs[p].history },
+	})
+	for _, p := range slices.SortedFunc(maps.Keys(b.logs), rfc46.Partition.Compare) {
+		b.report(p)
+	}
+	reader := rfc46.NewReader(rfc46.ReaderOptions{Address: address, Writer: address, Store: bridgeID})
+	b.node = b.w.newNode("b", address, slices.Concat(rfc46.WriterPrefixes(address), rfc46.PublishedPrefixes(), rfc46.ReaderPrefixes(address)))
+	b.node.subscribed = b.writer.Subscribed
+	b.node.handle = func(m *rfc46.Message, content []byte, from string) {
+		reader.Handle(m)
+		if b.node.publish(reader.Drain()); string(m.Address) != b.w.publisher.Address {
+			b.writer.Handle(b.clock(), m, bytes.Clone(content), from)
+		}
+		b.turn()
+	}
+	b.node.tick = b.turn
+	b.node.runTimers()
+}
+
+func (b *bridge) stop() {
+	if b.node != nil {
+		b.w.kill(b.node)
+		b.node = nil
+	}
+}
+
+func (b *bridge) turn() {
+	if isDue(b.writer.Deadline(), b.clock()) {
+		b.writer.Tick(b.clock())
+	}
+	out := b.writer.Drain()
+	b.members = out.Members
+	b.node.publish(slices.DeleteFunc(out.Sends, func(s rfc46.Send) bool { return s.Kind == rfc46.Ack }))
+	b.noteSkips(b.w, out.Skips)
+	for _, s := range out.Splits {
+		if b.w.events["retirement"]++; !b.w.rolledBack[s.Address] {
+			b.w.fatalf("the bridge retires %+v, which has one branch", s)
+		}
+		delete(b.logs, s.Partition)
+		b.writer.Forget(s.Partition)
+	}
+	for _, run := range out.Runs {
+		for i, content := range run.Contents {
+			b.got[newRecord(run.Partition, run.First+uint64(i), content)] = true
+		}
+		b.logs[run.Partition] = emptyLog{run.End(), b.logs[run.Partition].history.Add(run.Epoch, run.End()-1)}
+		b.report(run.Partition)
+	}
+}
+
+func (b *bridge) report(p rfc46.Partition) {
+	b.writer.Stored(b.clock(), p, rfc46.Holding{End: b.logs[p].end, Tips: b.Holding(p).Tips})
+}
+
+// Holding implements [rfc46.Log].
+func (b *bridge) Holding(p rfc46.Partition) rfc46.Holding {
+	end := b.logs[p].end
+	if e := b.EpochAt(p, end-1); e.ID != 0 {
+		return rfc46.Holding{Start: end - 1, End: end, Tips: []rfc46.Tip{{Epoch: e, Last: end - 1}}}
+	}
+	return rfc46.Holding{Start: end, End: end}
+}
+
+// EpochAt implements [rfc46.Log].
+func (b *bridge) EpochAt(p rfc46.Partition, sequence uint64) rfc46.Epoch {
+	if l := b.logs[p]; sequence+1 == l.end {
+		return rfc46.Epoch{ID: l.history.IDAt(sequence)}
+	}
+	return rfc46.Epoch{}
+}
+
+func (b *bridge) check(r record) error {
+	if r.Partition != b.w.publisher.Partition && b.lacks(r) {
+		return fmt.Errorf("the bridge %s lacks %v, and has %+v", b.node.address, r, b.logs[r.Partition])
+	}
+	return nil
+}
