@@ -122,7 +122,7 @@ func (k *KeptTopic) Readers() (readers acl.Readers, isKnown bool) {
 
 // resourcesOf returns the config resources that are removed with a topic.
 func resourcesOf(t *Topic) []Resource {
-	return []Resource{{ResourceTopic, t.Name}, mirrorResourceOf(t), {ResourcePlacement, t.ID.String()}}
+	return []Resource{{ResourceTopic, t.Name}, mirrorResourceOf(t), {ResourcePlacement, t.ID.String()}, dafkaResource(t.ID)}
 }
 
 // recordsOf returns the records that describe a topic's configs and partitions.
