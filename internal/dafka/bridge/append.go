@@ -29,20 +29,20 @@ func newAppender(b *Bridge) appender {
 	return appender{bridge: b, builder: record.NewBuilder(record.BuilderOptions{})}
 }
 
-// appendRuns appends runs to stored partitions of t, and returns nil or an error for each partition. If a run is rejected,
-// so are the later ones of its partition. It does not wait for commits, so a partition that lacks replicas delays no other.
-func (k *appender) appendRuns(t *table, runs []rfc46.Run) map[*meshPartition]error {
-	outcomes := map[*meshPartition]error{}
+// outcomes has nil or an error for each partition that has had runs in one turn of the writer.
+type outcomes map[*meshPartition]error
+
+// appendRuns appends runs to a stored partition, unless an earlier one has failed. It does not wait for commits, so a partition
+// that lacks replicas delays no other.
+func (k *appender) appendRuns(p *meshPartition, out outcomes, runs ...rfc46.Run) {
 	for i := range runs {
-		r, p := &runs[i], t.byPartition[runs[i].Partition]
-		if outcomes[p] == nil {
-			outcomes[p] = k.append(p, r)
+		if out[p] == nil {
+			out[p] = k.append(p, &runs[i])
 		}
-		if err := outcomes[p]; err != nil && !errors.Is(err, partition.ErrNotLeader) && !errors.Is(err, partition.ErrFencedEpoch) {
-			k.logRejection(p, r, err)
+		if err := out[p]; err != nil && !errors.Is(err, partition.ErrNotLeader) && !errors.Is(err, partition.ErrFencedEpoch) && !errors.Is(err, errHistoryUnsaved) {
+			k.logRejection(p, &runs[i], err)
 		}
 	}
-	return outcomes
 }
 
 // append appends a run in batches. It skips records that are already in the log, which happens if an earlier leader has

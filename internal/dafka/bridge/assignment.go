@@ -12,16 +12,26 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// assignmentRequest asks the active controller for partitions. Every bridge of a cluster may send the same one.
+// assignmentRequest asks the active controller for partitions, or to save histories. Several bridges may send the same one.
 type assignmentRequest struct {
 	Topics        []controller.DafkaTopic
-	Retirements   []retirement `json:",omitempty"`
+	Retirements   []retirement    `json:",omitempty"`
+	Histories     []historyChange `json:",omitempty"`
 	MaxPartitions int
+}
+
+// historyChange asks the controller to save the history of a partition that the requester leads.
+type historyChange struct {
+	TopicID     model.TopicID
+	Index       int32
+	LeaderEpoch model.Epoch
+	History     metadata.DafkaHistory
 }
 
 type assignmentReply struct {
 	Offset   model.Offset // An image that ends here has the result.
 	Rejected []rejection
+	Saved    []bool `json:",omitempty"` // Parallel to Histories. An older controller leaves it out.
 }
 
 type rejection struct {
@@ -64,7 +74,33 @@ func (s Assigner) Serve(ctx context.Context, body []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return json.Marshal(assignmentReply{s.Image().End(), rejected})
+	saved, err := s.saveHistories(ctx, q.Histories)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(assignmentReply{s.Image().End(), rejected, saved})
+}
+
+// saveHistories saves histories in one metadata change, except those of a deposed leader or a delayed request.
+func (s Assigner) saveHistories(ctx context.Context, changes []historyChange) ([]bool, error) {
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	saved := make([]bool, len(changes))
+	return saved, s.Propose(ctx, func(image *metadata.Image) (records []metadata.Record, _ error) {
+		for i, c := range changes {
+			if saved[i] = c.isCurrent(image); saved[i] {
+				records = append(records, c.History.Record(c.TopicID, c.Index))
+			}
+		}
+		return records, nil
+	})
+}
+
+func (c historyChange) isCurrent(image *metadata.Image) bool {
+	t := image.TopicByID(c.TopicID)
+	return t != nil && c.Index >= 0 && int(c.Index) < len(t.Partitions) && c.LeaderEpoch >= t.Partitions[c.Index].LeaderEpoch &&
+		c.History.Serial > image.DafkaHistory(c.TopicID, c.Index).Serial
 }
 
 // assign retries the producers of a rejected topic one by one, so that a bad one does not get the others rejected.
@@ -119,6 +155,8 @@ func (s Assigner) retire(ctx context.Context, r retirement, limit int) (rejected
 		records, err := s.Rules.ReplaceDafkaProducers(image, r.Subject, entries, limit)
 		if err != nil {
 			records, rejected = nil, []rejection{{r.Partition, err.Error()}}
+		} else if len(r.History) > 0 {
+			records = append(records, metadata.DafkaHistory{Epochs: textOf(r.History)}.Record(r.TopicID, int32(len(entries)-1)))
 		}
 		return records, nil
 	})

@@ -57,8 +57,8 @@ type Bridge struct {
 
 	mu struct {
 		sync.Mutex
-		applied model.Offset // The end of the latest image.
-		table   *table
+		image *metadata.Image // The latest one. That of the table may be older.
+		table *table
 	}
 
 	imageApplied, leadsMore wake.Signal
@@ -78,7 +78,7 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 		return nil, err
 	}
 	b := &Bridge{opts: o, imageApplied: wake.NewSignal(), leadsMore: wake.NewSignal()}
-	b.mu.table = &table{}
+	b.mu.image, b.mu.table = image, &table{}
 	at := &o.Config.Beacon
 	mo := mesh.Options{
 		Bind: at.Bind, Host: at.Address, ToTowers: at.Sub, FromTowers: at.Pub, Interval: at.Interval, Timeout: at.Timeout,
@@ -102,6 +102,7 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 	var ctx context.Context
 	ctx, b.stop = context.WithCancel(context.Background())
 	b.running.Go(func() { b.writer.run(ctx) })
+	b.running.Go(func() { b.writer.saver.run(ctx) })
 	b.running.Go(func() { b.reader.Run(ctx, b.reader) })
 	b.running.Go(func() { b.refresh(ctx) })
 	b.running.Go(func() { b.publisher.run(ctx) })
@@ -122,7 +123,7 @@ const (
 func (b *Bridge) Publish(d *metadata.Delta, image *metadata.Image) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if image.End() < b.mu.applied {
+	if image.End() < b.mu.image.End() {
 		return
 	}
 	if d == nil || affectsMesh(d) {
@@ -131,7 +132,7 @@ func (b *Bridge) Publish(d *metadata.Delta, image *metadata.Image) {
 	if d != nil && d.ACLs {
 		b.admission.reconsider()
 	}
-	b.mu.applied = image.End()
+	b.mu.image = image
 	b.imageApplied.Wake()
 }
 
@@ -139,7 +140,7 @@ func (b *Bridge) Publish(d *metadata.Delta, image *metadata.Image) {
 func (b *Bridge) awaitImage(ctx context.Context, end model.Offset) error {
 	for {
 		b.mu.Lock()
-		applied := b.mu.applied
+		applied := b.mu.image.End()
 		b.mu.Unlock()
 		if applied >= end {
 			return nil
@@ -164,7 +165,7 @@ func (b *Bridge) refresh(ctx context.Context) {
 	for b.leadsMore.WaitOr(ctx, tick.C) {
 		b.mu.Lock()
 		if slices.ContainsFunc(b.mu.table.parts, (*meshPartition).isOutdated) {
-			b.rebuildTableLocked(b.mu.table.image)
+			b.rebuildTableLocked(b.mu.image)
 		}
 		b.mu.Unlock()
 		t := b.currentTable()

@@ -36,9 +36,13 @@
 // instead, and the producer continues in a new one at the offset where the branches part. The retired partition serves the
 // records before that offset under the producer's address, and the others under an address of their own.
 //
+// Retention and DeleteRecords remove the epochs with their records. So the cluster's metadata has an [rfc46.History] for each
+// partition whose producer has epochs, and the controller commits a new epoch before the leader appends its first record.
+// docs/formats/dafka-bridge.md has the format.
+//
 // # Clusters
 //
 // Every broker joins the mesh, and stores, serves and publishes the partitions that it leads. A single node is the case
-// in which it leads all. Offsets are sequence numbers, so a new leader needs nothing but its log: it continues at the
-// high watermark and fetches the rest from the mesh. Partitions are assigned by the active controller ([Assigner]).
+// in which it leads all. Offsets are sequence numbers, so a new leader needs only its log and its history: it continues at
+// the high watermark and fetches the rest from the mesh. Partitions are assigned by the active controller ([Assigner]).
 package bridge

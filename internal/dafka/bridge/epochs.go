@@ -45,7 +45,7 @@ func (c *epochCache) note(r rfc46.Range, e rfc46.Epoch) {
 	if i > 0 && c.spans[i-1].epoch == e && c.spans[i-1].To >= r.From {
 		c.spans[i-1].Range = rfc46.Range{From: min(c.spans[i-1].From, r.From), To: r.To}
 	} else if c.spans = slices.Insert(c.spans, i, epochSpan{r, e}); len(c.spans) > maxEpochSpans {
-		c.spans = slices.Delete(c.spans, 0, 1)
+		c.spans = slices.Delete(c.spans, maxEpochSpans/2, maxEpochSpans/2+1) // Heads need both ends of the log.
 	}
 }
 
@@ -81,12 +81,13 @@ func (p *meshPartition) cachedEpochAt(sequence uint64) rfc46.Epoch {
 	return e
 }
 
-// ownEpochAt is epochAt for the writer, which also compares the record before the partition's first.
+// ownEpochAt is epochAt for the writer, which also compares the records before the log's first. Those have only an ID.
 func (p *meshPartition) ownEpochAt(sequence uint64) rfc46.Epoch {
-	if sequence+1 == p.first {
-		return rfc46.Epoch{ID: p.parent}
+	if !p.isStored() || !p.isDeleted(sequence) {
+		return p.epochAt(sequence)
 	}
-	return p.epochAt(sequence)
+	p.loadHistory()
+	return rfc46.Epoch{ID: p.rememberedEpoch(sequence)}
 }
 
 // findEpoch returns the epoch of a record, which need not be committed, or the zero Epoch if the log lacks it.

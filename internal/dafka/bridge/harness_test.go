@@ -161,7 +161,7 @@ func (c *testCluster) bridge() *Bridge {
 		b.Publish(nil, c.image())
 		return nil
 	}}.Serve
-	b.mu.table = &table{}
+	b.mu.image, b.mu.table = c.image(), &table{}
 	b.admission, b.writer, b.reader, b.publisher = newAdmission(b), newWriter(b, "W", "R"), newReader(b, "R", "W"), newPublisher(b)
 	return b
 }

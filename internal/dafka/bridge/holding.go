@@ -1,6 +1,10 @@
 package bridge
 
-import "github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+import (
+	"cmp"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+)
 
 // limited lowers an offset to the limit of a prefix.
 func (p *meshPartition) limited(offset uint64) uint64 {
@@ -37,7 +41,11 @@ func (t *table) holding(last *meshPartition, epochAt func(*meshPartition, uint64
 		h = withPrefixes(prefixes, h)
 	}
 	h.HasBranch = last.hasBranch.Load()
-	h.Tips = tipsOf(h.Held(), func(sequence uint64) rfc46.Epoch { return epochAt(t.at(last.Partition, sequence), sequence) })
+	at := func(sequence uint64) rfc46.Epoch { return epochAt(t.at(last.Partition, sequence), sequence) }
+	h.Tips = tipsOf(h.Held(), at)
+	if h.Start > 0 { // The cache may still have the deleted record.
+		h.Deleted = cmp.Or(at(h.Start).IDAt(h.Start-1), at(h.Start-1).ID, last.rememberedEpoch(h.Start-1))
+	}
 	return h
 }
 
@@ -68,6 +76,9 @@ func withPrefixes(prefixes []*meshPartition, last rfc46.Holding) rfc46.Holding {
 
 // loadTips reads the epochs that the holding of a partition's address needs, unless they are cached.
 func (t *table) loadTips(p *meshPartition) {
+	if p.isStored() {
+		p.loadHistory()
+	}
 	if last := t.byPartition[p.Partition]; last != nil {
 		t.holding(last, (*meshPartition).epochAt)
 	}

@@ -132,7 +132,6 @@ func TestStoredPartitionReportsGapsAndDeletions(t *testing.T) {
 	b := c.bridge()
 	b.Publish(nil, c.image())
 	p := b.mu.table.parts[0]
-	k := newAppender(b)
 	run := func(first uint64, contents ...string) rfc46.Run {
 		r := rfc46.Run{Partition: p.Partition, First: first}
 		for _, s := range contents {
@@ -140,7 +139,7 @@ func TestStoredPartitionReportsGapsAndDeletions(t *testing.T) {
 		}
 		return r
 	}
-	if err := commit(t, &k, run(5, "f", "g"), run(9, "j")); err != nil {
+	if err := commit(t, b, run(5, "f", "g"), run(9, "j")); err != nil {
 		t.Fatal(err)
 	}
 	expectGap := func() {
@@ -207,14 +206,13 @@ func TestRecordsAreAppendedExactlyOnce(t *testing.T) {
 	b := c.bridge()
 	b.Publish(nil, c.image())
 	a, other := b.mu.table.parts[0].Partition, b.mu.table.parts[1].Partition
-	k := newAppender(b)
 	f := func(p rfc46.Partition, first uint64, n int, end uint64, rejected bool) {
 		t.Helper()
 		r := rfc46.Run{Partition: p, First: first}
 		for i := range n {
 			r.Contents = append(r.Contents, fmt.Appendf(nil, "%s %d", p.Address, first+uint64(i)))
 		}
-		err := commit(t, &k, r)
+		err := commit(t, b, r)
 		if got := b.mu.table.byPartition[p].replica.End(); uint64(got) != end || rejected != (err != nil) {
 			t.Errorf("%d from %d: end %d, %v; want end %d, rejected %v", n, first, got, err, end, rejected)
 		}
@@ -250,10 +248,15 @@ func TestRecordsAreAppendedExactlyOnce(t *testing.T) {
 }
 
 // commit appends runs of one partition, and waits until they are committed.
-func commit(t *testing.T, k *appender, runs ...rfc46.Run) error {
-	at, committed := k.bridge.currentTable(), wake.NewSignal()
+func commit(t *testing.T, b *Bridge, runs ...rfc46.Run) error {
+	at, committed := b.currentTable(), wake.NewSignal()
 	p := at.byPartition[runs[0].Partition]
-	err := k.appendRuns(at, runs)[p]
+	s := b.writer.saver
+	err := s.store(at, runs, nil)[p]
+	for err == nil && s.isSaving {
+		_ = s.send(t.Context(), <-s.requests) // The outcome has the result.
+		err = s.store(at, nil, nil)[p]
+	}
 	if err == nil && p.replica.AwaitCommitted(p.replica.End(), p.epoch, committed) {
 		committed.Wait(t.Context())
 	}

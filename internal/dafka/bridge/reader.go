@@ -98,6 +98,7 @@ func (r *reader) Respond(a *mesh.Response) {
 		a.Gap = p.limited(gap)
 	}
 	if a.StartAdvanced = errors.Is(err, partition.ErrOutOfRange); a.StartAdvanced || gap > 0 {
+		r.bridge.currentTable().loadTips(p)
 		r.updateHolding(p)
 	}
 }

@@ -32,6 +32,7 @@ type retirement struct {
 	Index          int32
 	From           uint64        // The branch's first sequence number.
 	Parent         rfc46.EpochID // The epoch of the record before it.
+	History        rfc46.History `json:",omitempty"` // The epochs before From, which the new partition inherits.
 	IsLostAtSource bool
 }
 
@@ -41,7 +42,7 @@ func newRetirement(p *meshPartition, s rfc46.Split) retirement {
 		r.From = 0
 	}
 	if r.From > 0 {
-		r.Parent = p.ownEpochAt(r.From - 1).ID
+		r.Parent, r.History = p.ownEpochAt(r.From-1).ID, endingAt(p.loadHistory().epochs, r.From)
 	}
 	return r
 }

@@ -48,7 +48,7 @@ func runOf(p rfc46.Partition, from, to uint64, e rfc46.Epoch) rfc46.Run {
 
 func (f forked) store(p rfc46.Partition, from, to uint64, e rfc46.Epoch) {
 	f.Helper()
-	if err := commit(f.T, &f.writer.appender, runOf(p, from, to, e)); err != nil {
+	if err := commit(f.T, f.Bridge, runOf(p, from, to, e)); err != nil {
 		f.Fatal(err)
 	}
 	f.writer.drainEffects([]*meshPartition{f.part(p)})
@@ -157,7 +157,7 @@ func TestStoredRecordsKeepTheirEpochs(t *testing.T) {
 	}) {
 		t.Errorf("no ACK has the tip: %+v", sends)
 	}
-	if err := commit(t, &f.writer.appender, runOf(producer, 28, 32, right)); !errors.Is(err, errOtherBranch) {
+	if err := commit(t, f.Bridge, runOf(producer, 28, 32, right)); !errors.Is(err, errOtherBranch) {
 		t.Errorf("a run of another branch: %v", err)
 	}
 	f.store(producer, 28, 32, left)
@@ -235,7 +235,7 @@ func TestNodeDeniesNoRecordOfAnotherLeader(t *testing.T) {
 	f.hear(headOf(producer, 9, rfc46.Detail{Store: "cluster", Start: 4}))
 	f.expectHolding(producer, rfc46.Holding{Start: 4, End: 30, Gaps: rfc46.Span(10, 15), Tips: tips})
 	f.hear(headOf(producer, 9, rfc46.Detail{Store: "cluster", Start: 10}))
-	f.expectHolding(producer, rfc46.Holding{Start: 15, End: 30, Tips: tips})
+	f.expectHolding(producer, rfc46.Holding{Start: 15, End: 30, Deleted: right.ID, Tips: tips})
 }
 
 // The new partition is still empty, and another node leads the records before it.

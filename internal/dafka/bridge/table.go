@@ -56,6 +56,7 @@ type meshPartition struct {
 	hasEpochs    bool
 	epochs       epochCache
 	leaderEpochs leaderEpochs
+	history      history
 	hasBranch    atomic.Bool // A retirement has failed.
 	// deletedBefore is the highest start that the cluster's other nodes have announced under the address.
 	deletedBefore atomic.Uint64
@@ -193,6 +194,9 @@ func (t *table) add(m mapping, was *table) {
 	p := was.at(m.Partition, m.first)
 	if p == nil || p.mapping != m {
 		p = &meshPartition{mapping: m, subject: []byte(m.Subject), address: []byte(m.Address)}
+		if p.isStored() {
+			p.history.found = t.image.DafkaHistory(m.topic, m.index)
+		}
 	}
 	if t.parts = append(t.parts, p); m.role == prefix {
 		t.prefixes[m.Partition] = append(t.prefixes[m.Partition], p)

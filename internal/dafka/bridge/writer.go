@@ -43,8 +43,8 @@ type writer struct {
 	// Only the run goroutine uses the fields below.
 	work     rfc46.Work
 	storing  []*zmtp.Batch
-	appender appender
-	outcomes map[*meshPartition]error // Those of the last appends.
+	saver    *historySaver
+	outcomes outcomes // Those of the last appends.
 
 	due struct {
 		sync.Mutex
@@ -53,10 +53,10 @@ type writer struct {
 }
 
 func newWriter(b *Bridge, address, reader string) *writer {
-	w := &writer{bridge: b, table: &table{}, remapped: map[rfc46.Partition]bool{}, wake: wake.NewSignal(), appender: newAppender(b)}
+	w := &writer{bridge: b, table: &table{}, remapped: map[rfc46.Partition]bool{}, wake: wake.NewSignal(), saver: newHistorySaver(b)}
 	w.opts = rfc46.WriterOptions{
 		Address: address, Reader: reader, Store: b.opts.ClusterID, SkipTimeout: skipTimeout, GapTimeout: cmp.Or(b.opts.Config.GapTimeout, rfc46.Forever),
-		Location: b.opts.Members.Location(), Members: b.opts.Members.Load(), AppendsOnly: true, Log: writerLog{w},
+		Location: b.opts.Members.Location(), Members: b.opts.Members.Load(), AppendsOnly: true, Log: writerLog{w}, History: writerLog{w}.history,
 	}
 	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
 	w.machine = rfc46.NewWriter(time.Now(), w.opts)
@@ -64,7 +64,8 @@ func newWriter(b *Bridge, address, reader string) *writer {
 	return w
 }
 
-// writerLog is the [rfc46.Log] of the state machine, which calls it under the writer's lock. Of the prefixes, it has only the last record.
+// writerLog is the [rfc46.Log] of the state machine, which calls it under the writer's lock. Of the prefixes, it has only the last
+// record. The holding of a log whose records are all deleted has the last one too.
 type writerLog struct{ writer *writer }
 
 // Holding implements [rfc46.Log].
@@ -74,7 +75,7 @@ func (l writerLog) Holding(of rfc46.Partition) rfc46.Holding {
 		return rfc46.Holding{}
 	}
 	h := p.holding()
-	if p.parent != 0 && h.Start == p.first && h.End > 0 {
+	if h.Start > 0 && (h.Start == p.first || h.Start == h.End) && p.ownEpochAt(h.Start-1).ID != 0 {
 		h.Start--
 	}
 	h.Tips = tipsOf(h.Held(), p.ownEpochAt)
@@ -87,6 +88,14 @@ func (l writerLog) EpochAt(of rfc46.Partition, sequence uint64) rfc46.Epoch {
 		return p.ownEpochAt(sequence)
 	}
 	return rfc46.Epoch{}
+}
+
+// history implements [rfc46.WriterOptions.History].
+func (l writerLog) history(of rfc46.Partition) rfc46.History {
+	if p := l.writer.table.byPartition[of]; p != nil && p.isStored() {
+		return p.historyWith(nil)
+	}
+	return nil
 }
 
 // commitWaker is the [partition.Waker] with which the writer waits for a partition's high watermark.
@@ -333,7 +342,7 @@ func (w *writer) turn() bool {
 	w.bridge.opts.Members.Save(time.Now(), w.work.Members)
 	w.bridge.reader.SetMembers(w.work.Members)
 	w.node.Publish(w.work.Sends)
-	w.outcomes = w.appender.appendRuns(t, w.work.Runs)
+	w.outcomes = w.saver.store(t, w.work.Runs, due)
 	w.work.Clear()
 	w.storing = mesh.Release(w.storing)
 	return len(w.outcomes) > 0
