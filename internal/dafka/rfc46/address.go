@@ -3,6 +3,7 @@ package rfc46
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 	"strconv"
 	"strings"
 )
@@ -23,6 +24,10 @@ const branchSeparator = "~"
 func (p Partition) Branch(from uint64, name string) Partition {
 	return Partition{p.Subject, p.Address + branchSeparator + strconv.FormatUint(from, 10) + branchSeparator + name}
 }
+
+// BranchName returns the name that stores give a branch whose last record has this epoch. That determines all earlier records,
+// so stores with the same ones choose the same name.
+func (a EpochID) BranchName() string { return fmt.Sprintf("%016X", uint64(a)) }
 
 // maxBranchSuffix is what a branch may add to the length of an address.
 const maxBranchSuffix = 80

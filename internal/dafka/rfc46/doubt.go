@@ -72,7 +72,7 @@ func (f *fetcher) noteAnswer(c *cursor, all doubts, m *Message) {
 
 func (f *fetcher) noteLacking(c *cursor, d *doubt, store string) {
 	switch d.lackedBy = addStore(d.lackedBy, store); {
-	case len(f.members.Absent(append(d.lackedBy, f.ownStore))) > 0:
+	case len(f.members) == 0 || len(f.unanswered(d.lackedBy)) > 0:
 	case d.resume > d.asked:
 		*d = f.inquire(c, d.Tip, d.resume)
 	default:

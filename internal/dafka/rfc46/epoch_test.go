@@ -160,7 +160,7 @@ func TestStoreSplitsARangeThatIsNewerThanTheNext(t *testing.T) {
 	w := NewWriter(startTime, WriterOptions{Address: "A", Log: log})
 	w.Stored(startTime, p, log.Holding(p))
 	w.Tick(startTime)
-	if got := w.Drain().Splits; !slices.Equal(got, []Split{{p, Range{0, 10}, newer.ID, false}}) {
+	if got := w.Drain().Splits; !slices.Equal(got, []Split{{p, Range{0, 10}, newer.ID, false, false}}) {
 		t.Errorf("splits %+v", got)
 	}
 }
@@ -179,11 +179,11 @@ func TestStoreWithTheShorterBranchSplits(t *testing.T) {
 	}{
 		"the same branch":           {lineage{Range{0, 22}, a}, lineage{Range{0, 30}, a}, nil},
 		"the longer branch":         {lineage{Range{0, 31}, a}, lineage{Range{0, 30}, b}, nil},
-		"the shorter branch":        {lineage{Range{0, 30}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 30}, a2.ID, false}}},
-		"a full store":              {lineage{Range{0, 22}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 22}, a1.ID, false}}},
-		"a tie":                     {lineage{Range{0, 30}, b}, lineage{Range{0, 30}, a}, []Split{{p, Range{10, 30}, b2.ID, false}}},
-		"the other lacks the fork":  {lineage{Range{0, 30}, a}, lineage{Range{28, 31}, b}, []Split{{p, Range{27, 30}, a2.ID, true}}},
-		"no common record":          {lineage{Range{0, 15}, b}, lineage{Range{26, 30}, a}, []Split{{p, Range{10, 15}, b1.ID, false}}},
+		"the shorter branch":        {lineage{Range{0, 30}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 30}, a2.ID, false, false}}},
+		"a full store":              {lineage{Range{0, 22}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 22}, a1.ID, false, false}}},
+		"a tie":                     {lineage{Range{0, 30}, b}, lineage{Range{0, 30}, a}, []Split{{p, Range{10, 30}, b2.ID, false, false}}},
+		"the other lacks the fork":  {lineage{Range{0, 30}, a}, lineage{Range{28, 31}, b}, []Split{{p, Range{27, 30}, a2.ID, true, false}}},
+		"no common record":          {lineage{Range{0, 15}, b}, lineage{Range{26, 30}, a}, []Split{{p, Range{10, 15}, b1.ID, false, false}}},
 		"records that have expired": {lineage{Range{0, 15}, a}, lineage{Range{26, 30}, a}, nil},
 	} {
 		w := NewWriter(startTime, WriterOptions{Address: "A", Log: c.own})

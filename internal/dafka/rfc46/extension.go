@@ -31,7 +31,7 @@ type Detail struct {
 	IsPublisher bool
 	// HasBranch says that a store has failed to give up a branch, so other stores' records are no copies of its own.
 	HasBranch bool
-	// Members are the stores that the sender knows. A store's head has them only with Gaps.
+	// Members are the stores that the sender knows. A store's head has them only with Gaps, or if it declines a request.
 	Members Members
 	// History is that of a bridge, in a GET-BRANCH.
 	History History

@@ -132,7 +132,12 @@ func (f *fetcher) awaited(c *cursor) Members {
 	if !f.awaitsStores || c.gap.end > c.next && c.gap.isExpired && c.wanted == 0 && !c.skip.isRepeated(c.gap.end) {
 		return nil
 	}
-	return f.members.Absent(append(c.gap.lackedBy, f.ownStore))
+	return f.unanswered(c.gap.lackedBy)
+}
+
+// unanswered returns the other stores, except for those that have said that they lack a record.
+func (f *fetcher) unanswered(lackedBy []string) Members {
+	return f.members.Absent(append(lackedBy, f.ownStore))
 }
 
 // shouldSkip reports whether to give up on c.next. It must have been unavailable for the whole timeout, and all stores must

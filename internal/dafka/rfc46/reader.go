@@ -258,6 +258,7 @@ func (r *Reader) findOrDecline(m *Message) (slot int, ok bool) {
 		r.sendEnd(p, m)
 	case r.parts[slot].next(m.Sequence) > m.Sequence:
 		r.head(slices.Clone(m.Address), &r.parts[slot], m.Sequence)
+		r.sends[len(r.sends)-1].Detail.Members = r.members
 	default:
 		return slot, true
 	}

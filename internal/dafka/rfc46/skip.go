@@ -28,7 +28,7 @@ func (f *fetcher) noteSkip(now time.Time, c *cursor) {
 		return
 	}
 	s.epoch, s.trustedUntil = g.deleted, time.Time{}
-	if g.outruns > 0 || len(f.members.Absent(append(g.lackedBy, f.ownStore))) == 0 {
+	if g.outruns > 0 || len(f.unanswered(g.lackedBy)) == 0 {
 		s.trustedUntil = now.Add(f.retry)
 	}
 }

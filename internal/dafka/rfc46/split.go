@@ -3,6 +3,7 @@ package rfc46
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -31,6 +32,8 @@ type Split struct {
 	Tip EpochID
 	// IsPartial says that the branch may begin earlier, among records that one of the two stores lacks.
 	IsPartial bool
+	// IsCopy says that the records are only in doubt, so that they should stay in their partition too.
+	IsCopy bool
 }
 
 // IsLostAtSource reports whether the branch has records that a published topic has lost. Like a follower in Kafka, the store then
@@ -189,15 +192,15 @@ func (w *Writer) splitLaterEpochs(now time.Time, p *writerPartition, own Tip, ow
 	}
 }
 
-// offerBranch handles a GET-BRANCH. It splits off the records of the named range that the sender is not known to have had.
+// offerBranch handles a GET-BRANCH. It copies the records of the named range that the sender is not known to have had.
 func (w *Writer) offerBranch(now time.Time, m *Message) {
 	p, d := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}], m.Detail
-	if p == nil || d == nil || d.Store == w.opts.Store || w.opts.Log == nil || p.isSplitting || p.appending || m.Epoch.ID.isLeaderEpoch() {
+	if p == nil || d == nil || d.Store == w.opts.Store || w.opts.Log == nil || p.isSplitting || m.Epoch.ID.isLeaderEpoch() {
 		return
 	}
 	h := w.opts.Log.Holding(p.Partition)
 	own, ok := h.Held().around(m.Sequence)
-	if !ok || !tipAt(h.Tips, m.Sequence).ID.Is(m.Epoch.ID) {
+	if !ok || !tipAt(h.Tips, m.Sequence).ID.Is(m.Epoch.ID) || w.hasBranch(p.Partition, Tip{m.Epoch, m.Sequence}) {
 		return
 	}
 	from := own.To
@@ -205,8 +208,21 @@ func (w *Writer) offerBranch(now time.Time, m *Message) {
 		from = max(e.Base, own.From, d.History.endOf(e.ID))
 	}
 	if from < own.To {
-		w.split(now, p, Split{Partition: p.Partition, Range: Range{from, own.To}, Tip: m.Epoch.ID})
+		w.split(now, p, Split{Partition: p.Partition, Range: Range{from, own.To}, Tip: m.Epoch.ID, IsCopy: true})
 	}
+}
+
+// hasBranch reports whether the store has a whole branch that ends with a tip, or has had it until retention.
+func (w *Writer) hasBranch(of Partition, t Tip) bool {
+	name := t.ID.BranchName()
+	for _, p := range w.known {
+		if strings.HasSuffix(p.Address, name) && p.held.End > t.Last && len(p.held.Gaps) == 0 {
+			if origin, _ := p.Origin(); origin == of {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (w *Writer) split(now time.Time, p *writerPartition, s Split) {

@@ -11,7 +11,7 @@ import (
 )
 
 // bridge is a store that only appends, and whose Kafka consumers delete each record once they have read it. So only its history
-// tells it what it has had. Its ACLs let it serve nothing, and the producers do not get its acknowledgements.
+// tells it what it has had. It serves nothing, so its acknowledgements are changed to release no record.
 type bridge struct {
 	w       *simulation
 	clock   func() time.Time
@@ -30,6 +30,11 @@ type emptyLog struct {
 
 const bridgeID = "bridge"
 
+func (w *simulation) addBridge() {
+	w.bridge = &bridge{w: w, clock: w.newClock(), logs: map[rfc46.Partition]emptyLog{}, inbox: newInbox()}
+	w.bridge.start()
+}
+
 func (b *bridge) start() {
 	address := b.w.newID("B")
 	b.writer = rfc46.NewWriter(b.clock(), rfc46.WriterOptions{
@@ -43,6 +48,7 @@ func (b *bridge) start() {
 	b.node = b.w.newNode("b", address, slices.Concat(rfc46.WriterPrefixes(address), rfc46.PublishedPrefixes(), rfc46.ReaderPrefixes(address)))
 	b.node.subscribed = b.writer.Subscribed
 	b.node.handle = func(m *rfc46.Message, content []byte, from string) {
+		reader.SetMembers(b.members)
 		reader.Handle(m)
 		if b.node.publish(reader.Drain()); string(m.Address) != b.w.publisher.Address {
 			b.writer.Handle(b.clock(), m, bytes.Clone(content), from)
@@ -66,7 +72,12 @@ func (b *bridge) turn() {
 	}
 	out := b.writer.Drain()
 	b.members = out.Members
-	b.node.publish(slices.DeleteFunc(out.Sends, func(s rfc46.Send) bool { return s.Kind == rfc46.Ack }))
+	for _, s := range out.Sends {
+		if s.Kind == rfc46.Ack {
+			s.Detail.Gaps = rfc46.Span(0, s.Sequence+1)
+		}
+	}
+	b.node.publish(out.Sends)
 	b.noteSkips(b.w, out.Skips)
 	for _, s := range out.Splits {
 		if b.w.events["retirement"]++; !b.w.rolledBack[s.Address] {
@@ -110,4 +121,13 @@ func (b *bridge) check(r record) error {
 		return fmt.Errorf("the bridge %s lacks %v, and has %+v", b.node.address, r, b.logs[r.Partition])
 	}
 	return nil
+}
+
+func (w *simulation) setBridge(isUp bool) {
+	if w.bridge == nil {
+		return
+	}
+	if w.bridge.stop(); isUp {
+		w.bridge.start()
+	}
 }

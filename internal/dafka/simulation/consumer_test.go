@@ -88,10 +88,21 @@ func (c *consumer) start() {
 func (c *consumer) stopOrStart() {
 	if c.node == nil {
 		c.start()
-		return
+	} else {
+		c.stop()
 	}
-	c.w.kill(c.node)
-	c.node = nil
+}
+
+func (c *consumer) stop() {
+	if c.node != nil {
+		c.w.kill(c.node)
+		c.node = nil
+	}
+}
+
+func (c *consumer) restart() {
+	c.stop()
+	c.start()
 }
 
 func (c *consumer) drain() {
@@ -116,6 +127,9 @@ func (c *consumer) drain() {
 		}
 		if d.Sequence < c.next[d.Partition] {
 			c.w.events["missed"]++
+		}
+		if c.got[r] {
+			c.w.events["duplicate"]++
 		}
 		c.got[r], c.delivered[key] = true, true
 		c.histories[d.Partition] = c.histories[d.Partition].Add(d.Epoch, d.Sequence)

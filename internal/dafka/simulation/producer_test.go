@@ -42,6 +42,13 @@ type producer struct {
 	outbox        *outbox.Outbox
 }
 
+// addDurableProducer adds a producer that has yet to be started.
+func (w *simulation) addDurableProducer() *producer {
+	p := &producer{Partition: rfc46.Partition{Subject: "id"}, w: w, clock: w.newClock(), disk: vfs.NewMem(), syncs: true}
+	w.producers = append(w.producers, p)
+	return p
+}
+
 func (p *producer) start() {
 	var state *rfc46.ProducerState
 	var err error

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-var trace = flag.Bool("mesh.trace", false, "log all messages of TestMeshLosesNoRecord")
+var trace = flag.Bool("mesh.trace", false, "log all messages")
 
 const (
 	headInterval = 10 * time.Second
@@ -36,31 +36,44 @@ func TestMeshLosesNoRecord(t *testing.T) {
 		for range 2000 {
 			w.step()
 		}
-		w.stopFaults()
-		w.await(w.checkRecords)
-		w.rollBackProducers()
-		w.await(w.checkIdle)
-		w.checkNewConsumer()
+		w.finish()
 	}
-	t.Log(events)
-	for _, event := range []string{
+	expectEvents(t, events,
 		"release", "resume", "exit", "full buffer", "producer backup", "volume rollback", "repair", "failed write", "damage", "power cut", "replacement",
 		"store backup", "forget", "skip", "lost", "dropped", "doubled", "broken", "disconnects", "reused", "stall",
 		"lost at source", "missed", "split, lost at source: true", "split, lost at source: false",
 		rfc46.ErrRolledBack.Error(), rfc46.ErrUnconfirmed.Error(),
-	} {
+	)
+}
+
+// finish stops the faults, and checks the promises.
+func (w *simulation) finish() {
+	w.stopFaults()
+	w.await(w.checkRecords)
+	w.rollBackProducers()
+	w.await(w.checkIdle)
+	w.checkNewConsumer()
+}
+
+func expectEvents(t *testing.T, events map[string]int, wanted ...string) {
+	t.Log(events)
+	for _, event := range wanted {
 		if events[event] == 0 && !seeds.Single() {
 			t.Errorf("no seed had the event %q", event)
 		}
 	}
 }
 
-func newSimulation(t testing.TB, seed uint64, events map[string]int) *simulation {
-	w := &simulation{
+func newMesh(t testing.TB, seed uint64, events map[string]int) *simulation {
+	return &simulation{
 		t: t, seed: seed, events: events, rng: rand.New(rand.NewPCG(seed, 6)), now: time.UnixMilli(1_800_000_000_000), tower: true,
 		published: map[record]bool{}, publishedAt: map[string]time.Time{}, storedBy: map[record]map[string]bool{},
 		expired: map[rfc46.Partition]uint64{}, deleted: map[record]bool{}, asked: map[string]bool{}, rolledBack: map[string]bool{},
 	}
+}
+
+func newSimulation(t testing.TB, seed uint64, events map[string]int) *simulation {
+	w := newMesh(t, seed, events)
 	w.topics = []string{"", "id", "idle", "x"}[:2+w.rng.IntN(3)]
 	w.queueLimit = 5 + w.rng.IntN(100)
 	w.loss = []int{0, 10, 100, 300}[w.rng.IntN(4)]
@@ -75,16 +88,14 @@ func newSimulation(t testing.TB, seed uint64, events map[string]int) *simulation
 	w.minAcks = 1 + w.rng.IntN(stores)
 	hasArchive := w.rng.IntN(2) == 0
 	for i := range stores {
-		s := &store{w: w, clock: w.newClock(), id: w.newID("S"), location: w.newID("host"), disk: newDisk()}
-		if i != 1 || !hasArchive {
-			s.retention = w.retention
+		if i == 1 && hasArchive {
+			w.addStore(0)
+		} else {
+			w.addStore(w.retention)
 		}
-		w.stores = append(w.stores, s)
-		s.start()
 	}
 	if w.rng.IntN(2) == 0 {
-		w.bridge = &bridge{w: w, clock: w.newClock(), logs: map[rfc46.Partition]emptyLog{}, inbox: newInbox()}
-		w.bridge.start()
+		w.addBridge()
 	}
 	w.faultsStopped = true
 	w.runQuietly(2 * time.Second) // The first stores meet.
@@ -174,7 +185,7 @@ func (w *simulation) injectFault() {
 	case n < 67 && p.disk != nil && w.rollsBack:
 		w.rollBackSite(p)
 	case n < 68 && p.disk != nil && w.shouldFail(10):
-		w.rebootOften(p, 120)
+		w.rebootOften(p, manyEpochs)
 	case n < 70:
 		w.setBridge(w.rng.IntN(3) > 0)
 	case n < 78:
@@ -199,93 +210,6 @@ func (w *simulation) alternateStores(first *store, p *producer) {
 		p.publish()
 		w.runQuietly(4 * gapTimeout)
 		p.restartIfDone()
-	}
-}
-
-// growBranches gives each store a branch of its own, from a snapshot of the producer's volume or of the previous branch.
-func (w *simulation) growBranches(p *producer) {
-	snapshot := p.disk.KillClone()
-	for _, alone := range w.stores {
-		for _, s := range w.stores {
-			if s.stop(); s == alone {
-				s.start()
-			}
-		}
-		pick(w, w.consumers).stopOrStart()
-		p.crash()
-		p.disk, p.isRolledBack = snapshot.KillClone(), true
-		for range 1 + w.rng.IntN(3) {
-			p.reboot()
-			for range 1 + w.rng.IntN(4) {
-				if p.publish(); w.shouldFail(8) {
-					snapshot = p.disk.KillClone()
-				}
-			}
-			w.runQuietly(3 * time.Second)
-		}
-	}
-}
-
-// rollBackSite returns a producer and some stores to a common snapshot, while the nodes that know better are down.
-func (w *simulation) rollBackSite(p *producer) {
-	snapshot, backups := p.disk.KillClone(), map[*store]disk{}
-	for _, s := range w.stores {
-		if s.stop(); w.destroys && w.shouldFail(2) {
-			backups[s] = s.disk.clone()
-		}
-		if backups[s].Mem != nil || w.shouldFail(2) {
-			s.start()
-		}
-	}
-	w.setBridge(true)
-	w.rebootOften(p, 1+w.rng.IntN(4))
-	w.runQuietly(time.Duration(w.rng.IntN(3)) * w.retention)
-	if len(w.consumers) < 4 {
-		w.addConsumer(rfc46.Reset(w.rng.IntN(3)), p.Subject)
-	}
-	w.rebootOften(p, w.rng.IntN(4))
-	p.crash()
-	for _, s := range w.stores {
-		wasDown := s.logs == nil
-		if s.stop(); backups[s].Mem != nil {
-			s.disk = backups[s]
-		}
-		if wasDown || backups[s].Mem != nil {
-			s.start()
-		}
-	}
-	for _, c := range w.consumers {
-		if c.node != nil {
-			c.stopOrStart()
-		}
-	}
-	w.setBridge(false)
-	p.disk, p.isRolledBack = snapshot, true
-	w.rebootOften(p, 1+w.rng.IntN(6))
-	p.crash()
-	if w.shouldFail(2) {
-		p.disk.MarkAsCopy() // No node meets this producer again.
-	}
-}
-
-// rebootOften publishes a few records in each of so many epochs.
-func (w *simulation) rebootOften(p *producer, epochs int) {
-	w.tower = true
-	for range epochs {
-		p.reboot()
-		for range 1 + w.rng.IntN(3) {
-			p.publish()
-		}
-		w.runQuietly(3 * time.Second)
-	}
-}
-
-func (w *simulation) setBridge(isUp bool) {
-	if w.bridge == nil {
-		return
-	}
-	if w.bridge.stop(); isUp {
-		w.bridge.start()
 	}
 }
 

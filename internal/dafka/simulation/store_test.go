@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -51,6 +52,12 @@ type store struct {
 	powerFailsIn  int
 	afterPowerCut *vfs.Mem
 	counting      sync.Mutex
+}
+
+func (w *simulation) addStore(retention time.Duration) {
+	s := &store{w: w, clock: w.newClock(), id: w.newID("S"), location: w.newID("host"), retention: retention, disk: newDisk()}
+	w.stores = append(w.stores, s)
+	s.start()
 }
 
 func (s *store) countOperation(op vfs.Op) error {
@@ -292,14 +299,9 @@ func (s *store) damage() {
 		return
 	}
 	name := files[w.rng.IntN(len(files))]
-	data, err := vfs.ReadFile(s.disk, name, 1<<20)
-	if w.must(err); len(data) == 0 {
+	data := s.writeOff(name)
+	if len(data) == 0 {
 		return
-	}
-	if strings.HasSuffix(name, ".log") {
-		maps.DeleteFunc(s.disk.intact, func(r record, _ bool) bool { // The number of headers follows the content.
-			return bytes.Contains(data, []byte(r.content+"\x00")) || bytes.Contains(data, []byte(r.content+"\x02"))
-		})
 	}
 	s.log().Info("damaging", "file", name)
 	f, err := s.disk.OpenWrite(name)
@@ -313,6 +315,25 @@ func (s *store) damage() {
 		_, _ = f.WriteAt([]byte{data[at] ^ 1<<w.rng.IntN(8)}, int64(at)) // A full disk may refuse that.
 	}
 	w.must(f.Close())
+}
+
+// writeOff returns the content of a file, whose records no longer count as intact.
+func (s *store) writeOff(name string) []byte {
+	data, err := vfs.ReadFile(s.disk, name, 1<<20)
+	if s.w.must(err); strings.HasSuffix(name, ".log") {
+		maps.DeleteFunc(s.disk.intact, func(r record, _ bool) bool { // The number of headers follows the content.
+			return bytes.Contains(data, []byte(r.content+"\x00")) || bytes.Contains(data, []byte(r.content+"\x02"))
+		})
+	}
+	return data
+}
+
+func (s *store) deleteSegment(i int) {
+	name := slices.DeleteFunc(s.logFiles(), func(name string) bool { return !strings.HasSuffix(name, ".log") })[i]
+	s.stop()
+	s.writeOff(name)
+	s.w.must(s.disk.Remove(name))
+	s.start()
 }
 
 func (s *store) logFiles() (names []string) {

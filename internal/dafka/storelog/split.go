@@ -3,7 +3,6 @@ package storelog
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -33,13 +32,16 @@ func (l *Logs) Split(splits []rfc46.Split) {
 }
 
 func (l *Logs) split(p *Partition, s *rfc46.Split) error {
+	if s.IsCopy {
+		return l.copyToBranch(p, s.Range, "a bridge may have missed records, copying them to their own partition")
+	}
 	pieces, removed := p.piecesFrom(s.Range)
 	why := commitlog.ReasonSuperseded
 	for _, r := range removed {
 		if s.IsLostAtSource() {
 			why = commitlog.ReasonElection // The log keeps a copy for the operator.
 			l.opts.Log.Warn("truncating records that a published topic has lost", "topic", s.Subject, "producer", s.Address, "from", r.From, "to", r.To)
-		} else if err := l.moveToBranch(p, r); err != nil {
+		} else if err := l.copyToBranch(p, r, "sequence numbers were used twice, moving one branch to its own partition"); err != nil {
 			return err
 		}
 	}
@@ -70,11 +72,10 @@ func (p *Partition) piecesFrom(r rfc46.Range) (pieces []*piece, removed rfc46.Ra
 	return pieces, h.Held().Within(rfc46.Ranges{r})
 }
 
-// moveToBranch durably copies a range of records to the partition of their branch. The last record's epoch determines all
-// earlier ones, so stores with the same records choose the same name.
-func (l *Logs) moveToBranch(p *Partition, r rfc46.Range) error {
+// copyToBranch durably copies a range of records to the partition of their branch, and logs the event.
+func (l *Logs) copyToBranch(p *Partition, r rfc46.Range, event string) error {
 	tip := l.epochAt(p, r.To-1).ID
-	name := fmt.Sprintf("%016X", uint64(tip))
+	name := tip.BranchName()
 	if tip == 0 {
 		name = l.address
 	}
@@ -91,8 +92,7 @@ func (l *Logs) moveToBranch(p *Partition, r rfc46.Range) error {
 			return err
 		}
 	}
-	l.opts.Log.Warn("sequence numbers were used twice, moving one branch to its own partition",
-		"topic", p.Subject, "producer", p.Address, "from", r.From, "to", r.To, "branch", branch.Address)
+	l.opts.Log.Warn(event, "topic", p.Subject, "producer", p.Address, "from", r.From, "to", r.To, "branch", branch.Address)
 	return l.syncNow(l.find(branch).pieces())
 }
 
