@@ -21,8 +21,8 @@ import (
 type Record struct {
 	Topic    string
 	Producer string // The producer's address. Topic and producer identify a partition.
-	// Sequence is the position in the partition, starting at 0. It goes back if sequence numbers were used again, because a
-	// durable producer's volume was rolled back or a published topic lost records. So it does not identify duplicates.
+	// Sequence is the position in the partition, starting at 0. It goes back if sequence numbers may have been used again, because
+	// a durable producer's volume was rolled back or a published topic lost records. So it does not identify duplicates.
 	Sequence uint64
 	Content  []byte
 }
@@ -128,13 +128,12 @@ func (c *Consumer) closePositionStore() error {
 func (c *Consumer) join() error {
 	x := &c.config.Consumer
 	address := mesh.NewAddress()
-	resets := map[Reset]rfc46.Reset{Latest: rfc46.Latest, AfterLatest: rfc46.AfterLatest, Earliest: rfc46.Earliest}
 	next, histories := map[rfc46.Partition]uint64{}, map[rfc46.Partition]rfc46.History{}
 	for of, p := range c.delivered.clone() { // The state machine is ahead of the application, and modifies its histories.
 		next[of], histories[of] = p.next, p.history
 	}
 	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{
-		Address: address, Reset: resets[x.Reset], Siblings: x.Siblings, Positions: next, Histories: histories,
+		Address: address, Reset: c.resetPolicy(), Siblings: x.Siblings, Positions: next, Histories: histories,
 		Since: c.since, GapTimeout: cmp.Or(c.config.GapTimeout, rfc46.Forever), DiscoveryTime: c.config.Beacon.Timeout,
 	})
 	c.closing, c.close = context.WithCancel(context.Background())

@@ -110,6 +110,22 @@ func (c *Consumer) resume(kept progress) {
 	maps.Copy(c.since, kept.since)
 }
 
+// maxClockSkew is by how much the machines that share stored positions may disagree.
+const maxClockSkew = time.Minute
+
+// resetPolicy returns where to start in a partition without a position. A clock that is behind the first subscription would make
+// all records look older than that.
+func (c *Consumer) resetPolicy() rfc46.Reset {
+	reset := c.config.Consumer.Reset
+	for topic, since := range c.since {
+		if reset != Earliest && time.Until(since) > maxClockSkew {
+			c.log.Warn("the clock is behind the first subscription, consuming partitions without a position from the beginning", "topic", topic, "since", since)
+			reset = Earliest
+		}
+	}
+	return map[Reset]rfc46.Reset{Latest: rfc46.Latest, AfterLatest: rfc46.AfterLatest, Earliest: rfc46.Earliest}[reset]
+}
+
 // progressLocked returns a copy of the progress after the delivered records.
 func (c *Consumer) progressLocked() progress {
 	return progress{c.delivered.clone(), maps.Clone(c.since)}

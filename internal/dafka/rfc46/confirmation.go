@@ -9,7 +9,8 @@ import (
 // withholds its new records until the stores have confirmed that their sequence numbers are unused. Otherwise it continues
 // in a new partition. That prevents nearly all branches, which cost duplicates, and which C nodes do not notice.
 //
-// Some store must also have all earlier records. Only the last epoch can then be known to consumers alone, so their History suffices.
+// Some store must also have all earlier records. Only the last epoch can then be known to consumers alone, so a store that lags
+// puts none in [doubt].
 
 // Confirmation is the part of that check that a producer saves.
 type Confirmation struct {

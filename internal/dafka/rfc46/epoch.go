@@ -15,7 +15,8 @@ import (
 // EpochID identifies an epoch. Zero means that the epoch is unknown, which contradicts no other.
 //
 // The upper half never falls within a branch, and normally not from one branch to a later one either. That exposes a branch whose
-// records no longer overlap with the other's. The lower half tells epochs apart where that order fails.
+// records no longer overlap with the other's. Where a clock breaks that order, the branch is in [doubt]. The lower half tells
+// epochs with the same upper half apart.
 type EpochID uint64
 
 // producerEpochBit is set in the IDs of a producer's epochs, and in those of no leader epoch.

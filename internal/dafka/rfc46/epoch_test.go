@@ -40,6 +40,29 @@ func TestProducerEpochsRiseWhateverTheClockSays(t *testing.T) {
 	}
 }
 
+func TestHistoryOfVersion1(t *testing.T) {
+	var h History
+	if err := h.UnmarshalText([]byte("gAAAAQAAAAIACoAAAAMAAAAECqwC")); err != nil || !slices.Equal(h, History{{0x8000000100000002, 0, 10, false}, {0x8000000300000004, 10, 300, false}}) {
+		t.Errorf("%v: %v", h, err)
+	}
+}
+
+// A record in doubt is repeated with those back to the previous sample.
+func TestHistoryKeepsSamplesInProportionToTheirAge(t *testing.T) {
+	const epochs = 20_000
+	var h History
+	for i := range uint64(epochs) {
+		h = h.Add(Epoch{ID: LeaderEpochID(int32(i+1), 1), Base: i, Parent: LeaderEpochID(int32(i), 1)}, i)
+	}
+	var before uint64
+	for _, s := range h {
+		if s.From-before > (epochs-s.From)/4 || len(h) > maxStretches {
+			t.Fatalf("none of %d stretches is between %d and %d", len(h), before, s.From)
+		}
+		before = s.To
+	}
+}
+
 func FuzzHistory(f *testing.F) {
 	var h History
 	for i := range uint64(2 * maxStretches) {

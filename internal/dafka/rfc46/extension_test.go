@@ -13,6 +13,7 @@ func FuzzExtension(f *testing.F) {
 	for _, kind := range []Kind{Record, Ack, Head, DirectHead, Seek, Position, End, EpochOf} {
 		m := aged(record(kind, "C", "P", "t", 99), time.Hour)
 		m.Detail = &Detail{Store: "S", Start: 3, Gaps: Ranges{{3, 5}, {70, 100}}, ReleasedAge: 9, Unstored: true, Unverified: true, HasBranch: true}
+		m.Detail.Deleted, m.Detail.History = 7, History{{To: 2}, {8, 2, 90, true}}
 		m.Detail.Members = Members{{"A", "host:/store", 0}, {"B", "", 301}}
 		m.Epoch, m.Detail.IsPublisher, m.Detail.Tips = Epoch{7, 90, 6}, true, []Tip{{Epoch{6, 2, 0}, 69}}
 		frame := Append(nil, m)

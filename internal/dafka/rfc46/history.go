@@ -29,7 +29,7 @@ const (
 	latestStretches  = 16
 	sampledStretches = 80
 	savedLeaves      = 32
-	maxStretches     = latestStretches + sampledStretches + savedLeaves + 1
+	maxStretches     = latestStretches + sampledStretches + savedLeaves + 1 // The last is that of epoch 0.
 )
 
 // OrBefore returns h or, if that is empty, the history of a node that has come to a position without epochs.

@@ -75,18 +75,20 @@ type ProducerState struct {
 //
 // Outgoing messages accumulate until [Producer.Drain].
 type Producer struct {
-	opts       ProducerOptions
-	topic      []byte
-	address    []byte
-	unacked    ring
-	acks       []*storeAck
-	restarts   []Mark // The restarts that acknowledgements have not passed yet.
-	epochs     []Epoch
-	members    Members
-	check      confirmation
-	abandoned  error
-	dated      uint64 // The records before this one are in timeline.
-	timeline   Timeline
+	opts      ProducerOptions
+	topic     []byte
+	address   []byte
+	unacked   ring
+	acks      []*storeAck
+	restarts  []Mark // The restarts that acknowledgements have not passed yet.
+	epochs    []Epoch
+	members   Members
+	check     confirmation
+	abandoned error
+	dated     uint64 // The records before this one are in timeline.
+	timeline  Timeline
+	// resumed has the end of the records that an earlier incarnation has released, and their time by the wall clock.
+	resumed    Mark
 	now        time.Time // The time of the last Tick or Handle.
 	headAt     time.Time
 	lastHeadAt time.Time // Time of the last HEAD, or of the first record.
@@ -124,11 +126,21 @@ func (p *Producer) resume(now time.Time) {
 	if p.opts.MinAcks != NoAcks {
 		p.check = confirmation{Confirmation: p.opts.Resume.Confirmation, checkedAt: now}
 	}
-	p.dated = p.Next()
-	p.timeline.Add(p.dated, earlier(now, p.opts.Resume.Time))
+	p.dateResumed(now, earlier(now, p.opts.Resume.Time))
 	p.opts.Resume = nil
 	if p.unacked.end() > 0 {
 		p.lastHeadAt, p.headAt = now, now
+	}
+}
+
+// dateResumed dates the records of earlier incarnations. The clock may have been set forward since then, as on a device without
+// a battery, and consumers would pass new records as old. So the records count as new, unless no store can tell their age.
+func (p *Producer) dateResumed(now, published time.Time) {
+	p.dated, p.resumed = p.Next(), Mark{p.First(), published}
+	if p.opts.MinAcks == NoAcks || len(p.members) == 0 && p.First() > 0 {
+		p.timeline.Add(p.dated, published)
+	} else {
+		p.timeline.Add(p.dated, now)
 	}
 }
 
@@ -180,13 +192,19 @@ func (p *Producer) Handle(now time.Time, m *Message, from string) {
 	case m.Kind == Fetch:
 		p.fetch(m)
 	case m.Kind == Seek:
-		found := p.timeline.Before(now.Add(-m.Age.duration()))
-		found.Sequence = min(found.Sequence, p.published())
-		p.sends = append(p.sends, position(now, new(cloneSeek(m)), found, p.epochAt(found.Sequence-1), ""))
+		p.seek(m)
 	case m.Kind == End && m.Detail != nil:
 		p.noteEnd(m)
 	case m.Kind == Position && m.Detail != nil:
 		p.checkRestart(m)
+	}
+}
+
+// seek responds to a SEEK, unless only the stores know where the old records end.
+func (p *Producer) seek(m *Message) {
+	found := p.timeline.Before(p.now.Add(-m.Age.duration()))
+	if found.Sequence = min(found.Sequence, p.published()); found.Sequence >= p.resumed.Sequence || len(p.members) == 0 {
+		p.sends = append(p.sends, position(p.now, new(cloneSeek(m)), found, p.epochAt(found.Sequence-1), ""))
 	}
 }
 
@@ -264,6 +282,9 @@ func (p *Producer) head(kind Kind, topic []byte) Send {
 	d := &Detail{Start: p.First(), Unstored: p.opts.MinAcks == NoAcks, Members: p.members}
 	if d.Start > 0 {
 		d.ReleasedAge, d.Deleted = p.ageOf(d.Start-1), p.epochAt(d.Start-1).ID
+	}
+	if d.Start > 0 && d.Start == p.resumed.Sequence { // Stores believe this only of records that none of them has.
+		d.ReleasedAge = AgeOf(p.resumed.Time, p.now)
 	}
 	return Send{Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: last, Age: p.ageOf(last), Epoch: p.epochAt(last), Detail: d}}
 }

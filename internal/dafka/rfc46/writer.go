@@ -142,15 +142,17 @@ type Writer struct {
 // that is in the log or in a run.
 type writerPartition struct {
 	cursor
-	held       Holding
-	repair     *cursor // The cursor that fills a gap, or nil.
-	offered    Ranges  // Further gaps that other nodes can fill.
-	appending  bool    // Records are in runs whose outcome is not known yet.
-	expired    uint64  // The records before this one have expired on some node.
-	deleted    EpochID // The epoch of the last of them.
-	seen       int     // Writer.rounds at the last message.
-	ackPending bool    // The partition is in Writer.pendingAcks.
-	run        int     // The index of the partition's open run in Writer.runs, or -1.
+	held      Holding
+	repair    *cursor // The cursor that fills a gap, or nil.
+	offered   Ranges  // Further gaps that other nodes can fill.
+	appending bool    // Records are in runs whose outcome is not known yet.
+	expired   uint64  // The records before this one have expired on some node.
+	deleted   EpochID // The epoch of the last of them.
+	// deletedEnd is the highest start of another store. Beyond it, expired rests on the producer's clock alone.
+	deletedEnd uint64
+	seen       int  // Writer.rounds at the last message.
+	ackPending bool // The partition is in Writer.pendingAcks.
+	run        int  // The index of the partition's open run in Writer.runs, or -1.
 	// otherStoreEnd is the highest log end offset reported by another store.
 	otherStoreEnd uint64
 	// trustsProducer is set if the producer's responses are accepted because no store responded.
@@ -185,7 +187,7 @@ func NewWriter(now time.Time, o WriterOptions) *Writer {
 
 func (w *Writer) add(p Partition) *writerPartition {
 	it := &writerPartition{cursor: newCursor(p), run: -1, seen: w.rounds}
-	it.expired, w.known[p] = it.next, it
+	it.expired, it.deletedEnd, w.known[p] = it.next, it.next, it
 	return it
 }
 
@@ -271,7 +273,8 @@ func (w *Writer) record(now time.Time, p *writerPartition, m *Message, content [
 func (w *Writer) addToRun(p *writerPartition, sequence uint64, content []byte, arrived time.Time, e Epoch) {
 	if p.run < 0 || w.runs[p.run].End() != sequence || !w.runs[p.run].Time.Equal(arrived) || w.runs[p.run].Epoch != e {
 		p.run, p.appending = len(w.runs), true
-		r := Run{Partition: p.Partition, First: sequence, FollowsExpired: sequence <= p.expired, Time: arrived, Epoch: e}
+		r := Run{Partition: p.Partition, First: sequence, Time: arrived, Epoch: e}
+		r.FollowsExpired = sequence <= p.expired && (sequence <= p.deletedEnd || p.skip.isAnswered())
 		if sequence == p.expired {
 			r.Deleted = p.deleted
 		}
@@ -339,7 +342,7 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 		return
 	}
 	if isStore {
-		p.otherStoreEnd = max(p.otherStoreEnd, h.End)
+		p.otherStoreEnd, p.deletedEnd = max(p.otherStoreEnd, h.End), max(p.deletedEnd, h.Start)
 	}
 	// Without a Detail, a store's deleted records cannot be told from those that it has missed.
 	if d := m.Detail; d != nil && (isStore || w.hasExpired(d.ReleasedAge)) && (h.Start > p.expired || h.Start == p.expired && h.Deleted != 0) {

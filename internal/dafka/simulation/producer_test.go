@@ -192,6 +192,8 @@ func (p *producer) reboot() {
 	p.crash()
 	if was := p.clock; p.isRolledBack && p.w.shouldFail(2) {
 		p.clock = func() time.Time { return was().Add(-time.Hour) }
+	} else if p.w.shouldFail(8) {
+		p.clock = func() time.Time { return was().Add(time.Hour) }
 	}
 	p.disk.Remount()
 	p.start()

@@ -76,6 +76,28 @@ func TestConsumerPassesDeletedRecordsWhileAStoreIsDown(t *testing.T) {
 	}
 }
 
+func TestEmptiedStoreAcknowledgesNoOtherBranch(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		w, p, _ := newScenario(t, shortRetention)
+		snapshot := p.disk.KillClone()
+		w.rebootOften(p, 2)
+		if w.runQuietly(2 * shortRetention); restarts {
+			w.stores[0].stop()
+			w.stores[0].start()
+		}
+		w.setBridge(false)
+		p.crash()
+		p.disk, p.isRolledBack, w.confirmsNothing = snapshot, true, true
+		p.reboot()
+		for range 20 {
+			p.publish()
+		}
+		w.runQuietly(headInterval)
+		w.stopFaults()
+		w.await(w.checkRecords)
+	}
+}
+
 // Only the archive has the new branch at the numbers that the other store has deleted, and it is down when the consumer returns.
 func TestRetentionDeletesNoOtherBranch(t *testing.T) {
 	for _, hasOldBranch := range []bool{false, true} {

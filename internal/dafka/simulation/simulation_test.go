@@ -364,6 +364,8 @@ func (w *simulation) noteExpired(p rfc46.Partition, start uint64) {
 		case r.Partition != p || r.sequence >= start:
 		case w.retention > 0 && w.now.Sub(w.publishedAt[r.content]) >= w.retention-time.Millisecond:
 			w.deleted[r] = true
+		case w.retention > 0 && !w.hasIntactCopy(r) && w.destroys: // A producer whose clock has jumped calls lost records expired.
+			w.deleted[r] = true
 		case w.retention == 0 || !w.rolledBack[p.Address]: // Otherwise the record may be of another branch.
 			w.fatalf("%v has expired too early", r)
 		}

@@ -6,11 +6,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/dafka"
 )
@@ -24,6 +26,10 @@ func (m *mesh) durableProducer() (p *dafka.Producer, snapshot string) {
 	m.publishNumbers(p, 0, 10)
 	flush(m.T, p)
 	must(m.T, p.Persist(testContext(m.T)))
+	m.await("the producer has saved its stores", func() bool { // A link to the file fails while that replaces it.
+		text, _ := os.ReadFile(dir + "/producer.json")
+		return strings.Contains(string(text), `"stores"`)
+	})
 	return p, snapshotOf(m.T, dir)
 }
 
@@ -165,7 +171,7 @@ func (m *processMesh) awaitInBothStores(records uint64) {
 	}
 }
 
-// Each reboot begins an epoch, and a position keeps only the last 16.
+// Each reboot begins an epoch, and a position keeps all of them until it has about a hundred.
 func TestManyRebootsCauseNoDuplicate(t *testing.T) {
 	t.Parallel()
 	const end = 30
@@ -183,4 +189,48 @@ func TestManyRebootsCauseNoDuplicate(t *testing.T) {
 	m.produceAfterReboot(dir, p.Address(), numbers(end, end+1))
 	often(numbers(end, end+1))
 	twice(numbers(end, end+1))
+}
+
+// The consumer's epochs begin after the reused numbers, no store has their first records any more, and the clock is set back.
+func TestConsumerGetsNewRecordsAfterARollbackOfProducerAndStore(t *testing.T) {
+	t.Parallel()
+	m, dir, backup, positions := newProcessMesh(t, 1), t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "positions")
+	store := m.stores[0]
+	m.run(numbers(0, 10), "produce", "t", "-o", "producer/dir="+dir)
+	snapshot := snapshotOf(t, dir)
+	identity, err := os.ReadFile(dir + "/producer.json")
+	must(t, err)
+	var id struct{ Address string }
+	must(t, json.Unmarshal(identity, &id))
+	store.kill()
+	must(t, os.CopyFS(backup, os.DirFS(store.dataDir())))
+	store.start()
+	beginEpochInTheFuture(t, dir, 10)
+	m.run(numbers(10, 20), "produce", "t", "-o", "producer/dir="+dir)
+	consumer := func() *dafka.Consumer {
+		return m.consumer("t", func(c *dafka.Config) { c.Consumer.Positions, c.Consumer.Reset = positions, dafka.Latest })
+	}
+	time.Sleep(time.Second) // A delayed message makes a record look younger.
+	first := consumer()
+	m.produceAfterReboot(dir, id.Address, numbers(20, 30))
+	m.expectAtLeast(first, numbers(20, 30))
+
+	store.kill()
+	must(t, os.RemoveAll(store.dataDir()))
+	must(t, os.CopyFS(store.dataDir(), os.DirFS(backup)))
+	store.start()
+	must(t, os.WriteFile(snapshot+"/producer.json", identity, 0o644)) // The edit has changed both links.
+	m.produceAfterReboot(snapshot, id.Address, numbers(100, 104))
+	m.expectAtLeast(consumer(), numbers(100, 104))
+}
+
+func TestConsumerWhoseClockIsBehindItsSubscriptionMissesNothing(t *testing.T) {
+	t.Parallel()
+	m, positions := newProcessMesh(t, 1), filepath.Join(t.TempDir(), "positions")
+	must(t, os.WriteFile(positions, fmt.Appendf(nil, `[{"topic":"t","since":%q}]`, time.Now().AddDate(50, 0, 0).Format(time.RFC3339)), 0o644))
+	m.run(numbers(0, 10), "produce", "t")
+	out, log := m.run("", "consume", "t", "--positions", positions, "-n", "10")
+	if m.expectNumbers(out, numbers(0, 10)); !strings.Contains(log, "clock is behind") {
+		t.Errorf("the consumer logs %q", log)
+	}
 }
