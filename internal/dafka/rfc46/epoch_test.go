@@ -137,6 +137,33 @@ func TestConsumerGetsNewRecordsAtTheNumbersThatItHasJustSkipped(t *testing.T) {
 	}
 }
 
+func TestConsumerContinuesAfterMissedRecordsAtSkippedNumbers(t *testing.T) {
+	p, first := Partition{"t", "P"}, LeaderEpochID(1, 1)
+	branch := Epoch{ID: LeaderEpochID(2, 1), Base: 10, Parent: first}
+	c := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: 10}, Histories: map[Partition]History{p: {{first, 0, 10, true}}}})
+	c.Subscribe(startTime, "t")
+	for at := time.Duration(0); len(c.Drain().Skips) == 0; at += time.Second {
+		expired := record(DirectHead, "C", "P", "t", 11)
+		expired.Detail = &Detail{Store: "A", Start: 12}
+		c.Handle(after(at), expired, nil, "R")
+		c.Tick(after(at + time.Second))
+	}
+	for _, kind := range []Kind{Record, DirectRecord} { // Record 12 makes the consumer fetch the skipped numbers again.
+		for sequence := uint64(10); sequence < 14; sequence++ {
+			m := inEpoch(record(kind, "C", "P", "t", sequence), branch)
+			m.Detail = &Detail{Store: "A", IsPublisher: true}
+			c.Handle(after(time.Minute), m, nil, "R")
+		}
+	}
+	var got []uint64
+	for _, d := range c.Drain().Deliveries {
+		got = append(got, d.Sequence)
+	}
+	if want := []uint64{10, 11, 12, 13}; !slices.Equal(got, want) {
+		t.Errorf("the consumer delivers %v, want %v", got, want)
+	}
+}
+
 // A consumer fetches missed records beside new ones.
 func TestFetchOfOneEpochReplacesNoOtherFetch(t *testing.T) {
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})

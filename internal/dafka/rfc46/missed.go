@@ -149,7 +149,10 @@ func (c *Consumer) checkBranch(now time.Time, f *trackedPartition, m *Message, c
 	if c.takeMissed(now, f, m, content) {
 		return false
 	}
-	if f.history.endOf(m.Epoch.ID) > m.Sequence {
+	if end := f.history.endOf(m.Epoch.ID); end > m.Sequence {
+		if m.Sequence == f.next { // The cursor has returned to skipped numbers, whose records have since come as missed ones.
+			c.moveTo(now, &f.cursor, end)
+		}
 		return false
 	}
 	if c.follows(now, f, m) {
