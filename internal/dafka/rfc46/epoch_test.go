@@ -2,6 +2,7 @@ package rfc46
 
 import (
 	stdcmp "cmp"
+	"encoding/base64"
 	"encoding/hex"
 	"slices"
 	"testing"
@@ -43,6 +44,18 @@ func TestProducerEpochsRiseWhateverTheClockSays(t *testing.T) {
 func TestHistoryOfVersion1(t *testing.T) {
 	var h History
 	if err := h.UnmarshalText([]byte("gAAAAQAAAAIACoAAAAMAAAAECqwC")); err != nil || !slices.Equal(h, History{{0x8000000100000002, 0, 10, false}, {0x8000000300000004, 10, 300, false}}) {
+		t.Errorf("%v: %v", h, err)
+	}
+}
+
+func TestFullHistoryOfVersion1CoversTheEpochsThatItHasDropped(t *testing.T) {
+	var saved []byte
+	for i := byte(100); i < 116; i++ {
+		saved = append(saved, 0x80, 0, 0, i, 0, 0, 0, 1, i, i+1)
+	}
+	var h History
+	err := h.UnmarshalText(base64.RawStdEncoding.AppendEncode(nil, saved))
+	if unknown := (Epoch{ID: producerEpochBit | 1}); err != nil || !h.Has(Tip{unknown, 99}) || h.Has(Tip{unknown, 100}) {
 		t.Errorf("%v: %v", h, err)
 	}
 }

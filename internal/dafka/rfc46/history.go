@@ -185,8 +185,15 @@ func (v *fields) history(isVersion1 bool) (h History) {
 			v.err = ErrSequence
 		}
 	}
+	if isVersion1 && len(h) == version1Stretches { // Without samples, one doubt would repeat all earlier records.
+		first := slices.MinFunc(h, func(a, b Stretch) int { return cmp.Compare(a.From, b.From) })
+		h = append(History{}.OrBefore(first.From), h...)
+	}
 	return h.limitLeaves(savedLeaves)
 }
+
+// version1Stretches is how many of the latest epochs version 1 keeps.
+const version1Stretches = 16
 
 // historyVersion begins the text of a History. Version 1 has no prefix.
 const historyVersion = "2."
