@@ -28,6 +28,7 @@ type Options struct {
 	Sync       bool // Records survive a power failure.
 	NewAddress func() string
 	Now        func() time.Time
+	Uptime     func() time.Duration // Nil means the system's.
 	Log        *slog.Logger
 }
 
@@ -59,6 +60,9 @@ type identity struct {
 	Restarts  []rfc46.Mark `json:"restarts,omitempty"`
 	// Mount is the [vfs.Capabilities.PageCache] of the last start. While it stays the same, nothing was rolled back.
 	Mount uint64 `json:"mount,omitempty"`
+	// The records before the offset Dated existed at this Uptime of the boot that Mount belongs to.
+	Dated  model.Offset  `json:"dated,omitempty"`
+	Uptime time.Duration `json:"uptime,omitempty"`
 	// Epochs are those of the records from the last acknowledged one on.
 	Epochs []rfc46.Epoch `json:"epochs,omitempty"`
 	rfc46.Confirmation
@@ -87,6 +91,9 @@ func Open(opts Options) (*Outbox, *rfc46.ProducerState, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot lock it, another producer may be using it: %w", err)
 	}
+	if opts.Uptime == nil {
+		opts.Uptime = systemUptime
+	}
 	o := &Outbox{opts: opts, lock: lock, build: record.NewBuilder(record.BuilderOptions{})}
 	if o.log, err = commitlog.Open(opts.FS, filepath.Join(opts.Dir, outboxLog), commitlog.Options{SegmentBytes: outboxSegment}); err != nil {
 		return nil, nil, errors.Join(err, lock.Close())
@@ -108,6 +115,9 @@ func (o *Outbox) resume() (*rfc46.ProducerState, error) {
 	}
 	mount := o.pageCache()
 	isRemounted := mount == 0 || mount != o.id.Mount
+	if isRemounted {
+		o.id.Dated = 0
+	}
 	switch {
 	case !isOriginal:
 		o.changeAddress(errCopy)
@@ -147,10 +157,17 @@ func (o *Outbox) begin() (*rfc46.ProducerState, error) {
 	if len(o.id.Epochs) == 0 { // An earlier release has published these records without an epoch.
 		o.beginEpoch(o.End())
 	}
+	var dated rfc46.Mark
+	if o.id.Dated > o.id.Base {
+		age := o.opts.Uptime() - o.id.Uptime
+		dated = rfc46.Mark{Sequence: uint64(o.id.Dated - o.id.Base), Time: o.opts.Now().Add(-age)}
+	}
 	if err := o.save(); err != nil {
 		return nil, err
 	}
-	state := &rfc46.ProducerState{First: uint64(o.id.First - o.id.Base), Restarts: o.id.Restarts, Epochs: o.id.Epochs, Confirmation: o.id.Confirmation, Members: o.id.Stores}
+	state := &rfc46.ProducerState{
+		First: uint64(o.id.First - o.id.Base), Dated: dated, Restarts: o.id.Restarts, Epochs: o.id.Epochs, Confirmation: o.id.Confirmation, Members: o.id.Stores,
+	}
 	if o.id.Withheld > 0 {
 		state.Confirmation.Withheld = min(max(o.id.Withheld, state.First), o.End()) // The file may be damaged.
 	}
@@ -217,6 +234,9 @@ func (o *Outbox) save() (err error) {
 	}
 	id := &o.id
 	id.First = max(id.First, o.log.Start())
+	if id.Dated != o.log.End() {
+		id.Dated, id.Uptime = o.log.End(), o.opts.Uptime()
+	}
 	id.Restarts = slices.DeleteFunc(id.Restarts, func(m rfc46.Mark) bool { return m.Sequence < uint64(id.First-id.Base) })
 	if id.Birth, err = vfs.CreateTemporary(o.opts.FS, o.identityPath()); err != nil {
 		return err

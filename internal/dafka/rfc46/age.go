@@ -61,13 +61,20 @@ func (t *Timeline) Add(end uint64, now time.Time) {
 		t.marks[len(t.marks)-1] = Mark{end, now}
 		return
 	}
-	if len(t.marks) == maxMarks {
+	if len(t.marks) >= maxMarks {
 		for i := range maxMarks / 4 {
 			t.marks[i] = t.marks[2*i]
 		}
 		t.marks = slices.Delete(t.marks, maxMarks/4, maxMarks/2)
 	}
 	t.marks, t.until = append(t.marks, Mark{end, now}), now.Add(time.Millisecond)
+}
+
+// backdate notes that some of the first mark's records were published earlier.
+func (t *Timeline) backdate(m Mark) {
+	if first := t.marks[0]; m.Sequence <= first.Sequence && m.Time.Before(first.Time) {
+		t.marks = slices.Insert(t.marks, 0, m)
+	}
 }
 
 // Before returns the last mark before a time, or the zero mark.

@@ -31,6 +31,7 @@ type confirmation struct {
 	heardAt   time.Time // When the last of them first responded.
 	oldStores int       // Connections from stores of a kind that does not respond.
 	checkedAt time.Time
+	released  Mark // The released records of earlier boots, with their latest possible time so far. Zero once they are dated.
 }
 
 // objectionTime is how long further nodes may take to respond once enough stores have.
@@ -87,6 +88,7 @@ func (p *Producer) noteEnd(m *Message) {
 			c.stores, c.heardAt = stores, p.now
 		}
 		c.storeEnd = max(c.storeEnd, m.First)
+		p.noteStoredAge(m.First, m.Age)
 	}
 }
 

@@ -101,7 +101,8 @@ func (m *Message) storeTips() []Tip {
 // resolveDoubts handles a store's DIRECT-HEAD, END or EPOCH-OF. A consumer fetches the records in doubt as missed ones.
 func (c *Consumer) resolveDoubts(now time.Time, f *trackedPartition, m *Message) {
 	for _, t := range m.storeTips() {
-		if t.Last < f.next && !f.ownHistory().Has(t) {
+		mayBeNew := !t.ID.isLeaderEpoch() || m.Detail.IsPublisher // A published topic's leader has all its records that count.
+		if mayBeNew && t.Last < f.next && !f.ownHistory().Has(t) {
 			c.raiseDoubt(&f.cursor, &f.doubts, t)
 		}
 	}

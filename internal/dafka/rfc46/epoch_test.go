@@ -223,7 +223,7 @@ func TestStoreSplitsARangeThatIsNewerThanTheNext(t *testing.T) {
 	w := NewWriter(startTime, WriterOptions{Address: "A", Log: log})
 	w.Stored(startTime, p, log.Holding(p))
 	w.Tick(startTime)
-	if got := w.Drain().Splits; !slices.Equal(got, []Split{{p, Range{0, 10}, newer.ID, false, false}}) {
+	if got := w.Drain().Splits; !slices.Equal(got, []Split{{p, Range{0, 10}, newer.ID, false, ""}}) {
 		t.Errorf("splits %+v", got)
 	}
 }
@@ -242,11 +242,11 @@ func TestStoreWithTheShorterBranchSplits(t *testing.T) {
 	}{
 		"the same branch":           {lineage{Range{0, 22}, a}, lineage{Range{0, 30}, a}, nil},
 		"the longer branch":         {lineage{Range{0, 31}, a}, lineage{Range{0, 30}, b}, nil},
-		"the shorter branch":        {lineage{Range{0, 30}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 30}, a2.ID, false, false}}},
-		"a full store":              {lineage{Range{0, 22}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 22}, a1.ID, false, false}}},
-		"a tie":                     {lineage{Range{0, 30}, b}, lineage{Range{0, 30}, a}, []Split{{p, Range{10, 30}, b2.ID, false, false}}},
-		"the other lacks the fork":  {lineage{Range{0, 30}, a}, lineage{Range{28, 31}, b}, []Split{{p, Range{27, 30}, a2.ID, true, false}}},
-		"no common record":          {lineage{Range{0, 15}, b}, lineage{Range{26, 30}, a}, []Split{{p, Range{10, 15}, b1.ID, false, false}}},
+		"the shorter branch":        {lineage{Range{0, 30}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 30}, a2.ID, false, ""}}},
+		"a full store":              {lineage{Range{0, 22}, a}, lineage{Range{0, 31}, b}, []Split{{p, Range{10, 22}, a1.ID, false, ""}}},
+		"a tie":                     {lineage{Range{0, 30}, b}, lineage{Range{0, 30}, a}, []Split{{p, Range{10, 30}, b2.ID, false, ""}}},
+		"the other lacks the fork":  {lineage{Range{0, 30}, a}, lineage{Range{28, 31}, b}, []Split{{p, Range{27, 30}, a2.ID, true, ""}}},
+		"no common record":          {lineage{Range{0, 15}, b}, lineage{Range{26, 30}, a}, []Split{{p, Range{10, 15}, b1.ID, false, ""}}},
 		"records that have expired": {lineage{Range{0, 15}, a}, lineage{Range{26, 30}, a}, nil},
 	} {
 		w := NewWriter(startTime, WriterOptions{Address: "A", Log: c.own})
@@ -296,6 +296,59 @@ func TestConsumerDoesNotGoBackForRecordsThatItHasPassedWithoutAnEpoch(t *testing
 		c.Handle(startTime, inEpoch(c.m, e), nil, "P")
 		if got := c.Drain(); len(got.Sends)+len(got.Deliveries) > 0 {
 			t.Errorf("%s causes %v and %v", name, showAll(got.Sends), got.Deliveries)
+		}
+	}
+}
+
+// A store's leftovers of a published topic would arrive after newer values of their keys.
+func TestOnlyTheLeaderPutsAPublishedRecordInDoubt(t *testing.T) {
+	p := Partition{"t", "P"}
+	for _, isPublisher := range []bool{false, true} {
+		c := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: 110}, Histories: map[Partition]History{p: {{LeaderEpochID(5, 1), 100, 110, true}}}})
+		c.Subscribe(startTime, "t")
+		head := record(DirectHead, "C", "P", "t", 4)
+		head.Detail = &Detail{Store: "A", IsPublisher: isPublisher, Tips: []Tip{{Epoch{ID: LeaderEpochID(1, 1)}, 4}}}
+		c.Handle(startTime, head, nil, "R")
+		if asks := slices.ContainsFunc(c.Drain().Sends, func(s Send) bool { return s.Kind == GetEpoch }); asks != isPublisher {
+			t.Errorf("from the publisher %t: asks %t", isPublisher, asks)
+		}
+	}
+}
+
+func TestStoreCopiesABranchInDoubtAcrossItsGap(t *testing.T) {
+	p, e := Partition{"t", "P"}, Epoch{ID: producerEpochBit | 1}
+	log := twoRanges{lineage{Range{0, 10}, []Epoch{e}}, lineage{Range{20, 30}, []Epoch{e}}}
+	w := NewWriter(startTime, WriterOptions{Address: "A", Log: log})
+	w.Stored(startTime, p, log.Holding(p))
+	request := inEpoch(record(GetBranch, "", "P", "t", 29), e)
+	request.Detail = &Detail{Store: "cluster", History: History{{e.ID, 0, 4, false}}}
+	var got []Range
+	for range 4 {
+		w.Handle(startTime, request, nil, "B")
+		for _, s := range w.Drain().Splits {
+			got = append(got, s.Range)
+			w.Stored(startTime, p.Branch(s.From, s.Copy), Holding{Start: s.From, End: s.To})
+			w.AppendFailed(startTime, p)
+		}
+	}
+	if !slices.Equal(got, []Range{{20, 30}, {4, 10}}) {
+		t.Errorf("copies %v", got)
+	}
+}
+
+func TestRebootedProducerTakesNoAgeFromAStoreThatLags(t *testing.T) {
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MinAcks: 2, Resume: &ProducerState{
+		First: 10, Time: after(-time.Hour), Confirmation: Confirmation{Withheld: 10}, Members: Members{{ID: "A"}, {ID: "B"}},
+	}})
+	for _, c := range []struct {
+		store     string
+		end       uint64
+		age, want Age
+	}{{"A", 5, 9000, JustNow}, {"B", 10, 2000, 2000}} {
+		end := endOf(Partition{"t", "P"}, []byte("P"), 0, c.end, &Detail{Store: c.store})
+		end.Age = c.age
+		if p.Handle(startTime, &end.Message, "R"); p.ageOf(9) != c.want {
+			t.Errorf("after %+v, the age is %d", c, p.ageOf(9))
 		}
 	}
 }

@@ -74,8 +74,11 @@ func (f *trackedPartition) isOld(now time.Time, age Age) bool {
 	return !f.since.IsZero() && age.duration() > elapsed(f.since, now)
 }
 
-// passOld moves f past the record that a message names, if that is old.
+// passOld moves f past the old records that a message names.
 func (c *Consumer) passOld(now time.Time, f *trackedPartition, m *Message) {
+	if d := m.Detail; d != nil && d.Start > f.next && !f.isOld(now, m.Age) && f.isOld(now, d.ReleasedAge) {
+		c.moveTo(now, &f.cursor, d.Start) // A producer may learn that age after the consumer's SEEK.
+	}
 	if m.Sequence < f.next || !f.isOld(now, m.Age) {
 		return
 	}

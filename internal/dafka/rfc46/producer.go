@@ -55,8 +55,10 @@ type ProducerOptions struct {
 type ProducerState struct {
 	First    uint64   // Sequence of Contents[0], or the next sequence if Contents is empty.
 	Contents [][]byte // Unacknowledged records, in order.
-	// Time is when the last record was published, or zero if that is unknown.
+	// Time is when the last record was published by the wall clock of that moment, or zero if that is unknown.
 	Time time.Time
+	// Dated says the same of the first records by today's clock. It is zero after a reboot.
+	Dated Mark
 	// Restarts are the starts of the incarnations since record First, including this one.
 	Restarts []Mark
 	// Epochs are those of the records from First-1 on, in order. The last one is that of new records.
@@ -75,20 +77,18 @@ type ProducerState struct {
 //
 // Outgoing messages accumulate until [Producer.Drain].
 type Producer struct {
-	opts      ProducerOptions
-	topic     []byte
-	address   []byte
-	unacked   ring
-	acks      []*storeAck
-	restarts  []Mark // The restarts that acknowledgements have not passed yet.
-	epochs    []Epoch
-	members   Members
-	check     confirmation
-	abandoned error
-	dated     uint64 // The records before this one are in timeline.
-	timeline  Timeline
-	// resumed has the end of the records that an earlier incarnation has released, and their time by the wall clock.
-	resumed    Mark
+	opts       ProducerOptions
+	topic      []byte
+	address    []byte
+	unacked    ring
+	acks       []*storeAck
+	restarts   []Mark // The restarts that acknowledgements have not passed yet.
+	epochs     []Epoch
+	members    Members
+	check      confirmation
+	abandoned  error
+	dated      uint64 // The records before this one are in timeline.
+	timeline   Timeline
 	now        time.Time // The time of the last Tick or Handle.
 	headAt     time.Time
 	lastHeadAt time.Time // Time of the last HEAD, or of the first record.
@@ -126,21 +126,10 @@ func (p *Producer) resume(now time.Time) {
 	if p.opts.MinAcks != NoAcks {
 		p.check = confirmation{Confirmation: p.opts.Resume.Confirmation, checkedAt: now}
 	}
-	p.dateResumed(now, earlier(now, p.opts.Resume.Time))
+	p.dateResumed(now, p.opts.Resume)
 	p.opts.Resume = nil
 	if p.unacked.end() > 0 {
 		p.lastHeadAt, p.headAt = now, now
-	}
-}
-
-// dateResumed dates the records of earlier incarnations. The clock may have been set forward since then, as on a device without
-// a battery, and consumers would pass new records as old. So the records count as new, unless no store can tell their age.
-func (p *Producer) dateResumed(now, published time.Time) {
-	p.dated, p.resumed = p.Next(), Mark{p.First(), published}
-	if p.opts.MinAcks == NoAcks || len(p.members) == 0 && p.First() > 0 {
-		p.timeline.Add(p.dated, published)
-	} else {
-		p.timeline.Add(p.dated, now)
 	}
 }
 
@@ -197,14 +186,6 @@ func (p *Producer) Handle(now time.Time, m *Message, from string) {
 		p.noteEnd(m)
 	case m.Kind == Position && m.Detail != nil:
 		p.checkRestart(m)
-	}
-}
-
-// seek responds to a SEEK, unless only the stores know where the old records end.
-func (p *Producer) seek(m *Message) {
-	found := p.timeline.Before(p.now.Add(-m.Age.duration()))
-	if found.Sequence = min(found.Sequence, p.published()); found.Sequence >= p.resumed.Sequence || len(p.members) == 0 {
-		p.sends = append(p.sends, position(p.now, new(cloneSeek(m)), found, p.epochAt(found.Sequence-1), ""))
 	}
 }
 
@@ -282,9 +263,6 @@ func (p *Producer) head(kind Kind, topic []byte) Send {
 	d := &Detail{Start: p.First(), Unstored: p.opts.MinAcks == NoAcks, Members: p.members}
 	if d.Start > 0 {
 		d.ReleasedAge, d.Deleted = p.ageOf(d.Start-1), p.epochAt(d.Start-1).ID
-	}
-	if d.Start > 0 && d.Start == p.resumed.Sequence { // Stores believe this only of records that none of them has.
-		d.ReleasedAge = AgeOf(p.resumed.Time, p.now)
 	}
 	return Send{Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: last, Age: p.ageOf(last), Epoch: p.epochAt(last), Detail: d}}
 }

@@ -268,12 +268,17 @@ func (r *Reader) findOrDecline(m *Message) (slot int, ok bool) {
 // sendEnd tells a requester where the store's records of a partition end.
 func (r *Reader) sendEnd(p Partition, request *Message) {
 	var end uint64
+	var age Age
 	isDenied := false // No record will be served, so the response need not wait for a busy partition to come to rest.
 	if slot, found := r.known[p]; found {
 		end, isDenied = r.parts[slot].End, r.parts[slot].hidden && request.Kind != GetEnd
+		if h := &r.parts[slot]; request.Kind == GetEnd && h.Start < h.End {
+			age = AgeOf(h.Time, r.now)
+		}
 	}
 	if p.Address != "" && (isDenied || r.opts.IsEnd == nil || r.opts.IsEnd(p, end)) {
 		r.sends = append(r.sends, endOf(p, slices.Clone(request.Address), request.Sequence, end, &Detail{Store: r.opts.Store, Members: r.members}))
+		r.sends[len(r.sends)-1].Age = age
 	}
 }
 

@@ -18,8 +18,6 @@ type skip struct {
 
 func (s *skip) isRepeated(to uint64) bool { return to <= s.repeatTo }
 
-func (s *skip) isAnswered() bool { return !s.trustedUntil.IsZero() }
-
 // noteSkip takes note that c is about to pass its gap.
 func (f *fetcher) noteSkip(now time.Time, c *cursor) {
 	if c.bounded {

@@ -3,7 +3,6 @@ package rfc46
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -32,8 +31,8 @@ type Split struct {
 	Tip EpochID
 	// IsPartial says that the branch may begin earlier, among records that one of the two stores lacks.
 	IsPartial bool
-	// IsCopy says that the records are only in doubt, so that they should stay in their partition too.
-	IsCopy bool
+	// Copy is the branch's name if the records are only in doubt. A store that can then keeps them in their partition too.
+	Copy string
 }
 
 // IsLostAtSource reports whether the branch has records that a published topic has lost. Like a follower in Kafka, the store then
@@ -45,6 +44,10 @@ func (s *Split) IsLostAtSource() bool { return s.Tip.isLeaderEpoch() }
 type dropped struct {
 	Mark
 	epoch EpochID
+}
+
+func (d dropped) rejects(now time.Time, sequence uint64, id EpochID) bool {
+	return sequence == d.Sequence && id.Is(d.epoch) && now.Before(d.Time)
 }
 
 // AnnounceBranch publishes a head if the store has records of a branch. No producer does that, so other stores would not copy the
@@ -65,7 +68,7 @@ func (w *Writer) fits(now time.Time, p *writerPartition, c *cursor, e Epoch) boo
 		before = tipAt(p.held.Tips, c.next-1)
 	}
 	switch {
-	case c.next == p.dropped.Sequence && e.ID.Is(p.dropped.epoch) && now.Before(p.dropped.Time):
+	case len(w.dropped) > 0 && w.dropped[p.Partition].rejects(now, c.next, e.ID):
 	case before.ID.Contradicts(e.IDAt(c.next - 1)):
 		w.queueAck(p) // The ACK shows a producer that it was rolled back.
 		w.askEpoch(now, p, c.next)
@@ -143,7 +146,7 @@ func (w *Writer) yields(p *writerPartition, own, other Range, t Tip, m *Message)
 	case m.Kind == EpochOf && sender.Store == p.yieldsTo && t.Last == p.asked.Sequence:
 		return true // The node of a cluster that has the earlier records need not know where the range ends.
 	default:
-		return other.To > own.To || other.To == own.To && sender.Store > w.opts.Store
+		return other.To > own.To || other.To == own.To && sender.Store > w.opts.Store && !sender.HasBranch
 	}
 }
 
@@ -192,43 +195,11 @@ func (w *Writer) splitLaterEpochs(now time.Time, p *writerPartition, own Tip, ow
 	}
 }
 
-// offerBranch handles a GET-BRANCH. It copies the records of the named range that the sender is not known to have had.
-func (w *Writer) offerBranch(now time.Time, m *Message) {
-	p, d := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}], m.Detail
-	if p == nil || d == nil || d.Store == w.opts.Store || w.opts.Log == nil || p.isSplitting || m.Epoch.ID.isLeaderEpoch() {
-		return
-	}
-	h := w.opts.Log.Holding(p.Partition)
-	own, ok := h.Held().around(m.Sequence)
-	if !ok || !tipAt(h.Tips, m.Sequence).ID.Is(m.Epoch.ID) || w.hasBranch(p.Partition, Tip{m.Epoch, m.Sequence}) {
-		return
-	}
-	from := own.To
-	for e := m.Epoch; e.ID != 0 && from > own.From && !d.History.Has(Tip{e, from - 1}); e = w.opts.Log.EpochAt(p.Partition, from-1) {
-		from = max(e.Base, own.From, d.History.endOf(e.ID))
-	}
-	if from < own.To {
-		w.split(now, p, Split{Partition: p.Partition, Range: Range{from, own.To}, Tip: m.Epoch.ID, IsCopy: true})
-	}
-}
-
-// hasBranch reports whether the store has a whole branch that ends with a tip, or has had it until retention.
-func (w *Writer) hasBranch(of Partition, t Tip) bool {
-	name := t.ID.BranchName()
-	for _, p := range w.known {
-		if strings.HasSuffix(p.Address, name) && p.held.End > t.Last && len(p.held.Gaps) == 0 {
-			if origin, _ := p.Origin(); origin == of {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 func (w *Writer) split(now time.Time, p *writerPartition, s Split) {
-	if len(p.Address) <= maxName-maxBranchSuffix {
+	isBackingOff := p.held.HasBranch && now.Before(w.dropped[p.Partition].Time) // The last split has failed.
+	if len(p.Address) <= maxName-maxBranchSuffix && !isBackingOff {
 		w.abandon(p)
 		p.isSplitting, w.splits = true, append(w.splits, s)
-		p.dropped = dropped{Mark{s.From, now.Add(w.maxRetry)}, w.opts.Log.EpochAt(p.Partition, s.From).ID}
+		w.dropped[p.Partition] = dropped{Mark{s.From, now.Add(w.maxRetry)}, w.opts.Log.EpochAt(p.Partition, s.From).ID}
 	}
 }

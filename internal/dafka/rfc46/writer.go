@@ -2,6 +2,7 @@ package rfc46
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -133,6 +134,7 @@ type Writer struct {
 	runs          []Run              // Spare capacity holds memory for reuse.
 	skips         []Skip
 	splits        []Split
+	dropped       map[Partition]dropped // It outlasts Forget, which follows a bridge's split.
 	// The total number and size of the records in runs.
 	records, bytes int
 	overLimit      uint64
@@ -142,24 +144,21 @@ type Writer struct {
 // that is in the log or in a run.
 type writerPartition struct {
 	cursor
-	held      Holding
-	repair    *cursor // The cursor that fills a gap, or nil.
-	offered   Ranges  // Further gaps that other nodes can fill.
-	appending bool    // Records are in runs whose outcome is not known yet.
-	expired   uint64  // The records before this one have expired on some node.
-	deleted   EpochID // The epoch of the last of them.
-	// deletedEnd is the highest start of another store. Beyond it, expired rests on the producer's clock alone.
-	deletedEnd uint64
-	seen       int  // Writer.rounds at the last message.
-	ackPending bool // The partition is in Writer.pendingAcks.
-	run        int  // The index of the partition's open run in Writer.runs, or -1.
+	held       Holding
+	repair     *cursor // The cursor that fills a gap, or nil.
+	offered    Ranges  // Further gaps that other nodes can fill.
+	appending  bool    // Records are in runs whose outcome is not known yet.
+	expired    uint64  // The records before this one have expired on some node.
+	deleted    EpochID // The epoch of the last of them.
+	seen       int     // Writer.rounds at the last message.
+	ackPending bool    // The partition is in Writer.pendingAcks.
+	run        int     // The index of the partition's open run in Writer.runs, or -1.
 	// otherStoreEnd is the highest log end offset reported by another store.
 	otherStoreEnd uint64
 	// trustsProducer is set if the producer's responses are accepted because no store responded.
 	trustsProducer bool
 	asked          Mark   // The last GET-EPOCH.
 	yieldsTo       string // The store whose longer branch made the writer ask, if any.
-	dropped        dropped
 	doubts         doubts
 	isSplitting    bool // The outcome of a Split is not known yet, so no record is taken.
 }
@@ -178,7 +177,7 @@ func NewWriter(now time.Time, o WriterOptions) *Writer {
 	o.MaxPartitions = orDefault(o.MaxPartitions, maxPartitions)
 	o.Store = cmp.Or(o.Store, o.Address)
 	o.Location = cmp.Or(o.Location, o.Store)
-	w := &Writer{opts: o, known: map[Partition]*writerPartition{}, headRequestAt: now}
+	w := &Writer{opts: o, known: map[Partition]*writerPartition{}, dropped: map[Partition]dropped{}, headRequestAt: now}
 	w.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 2*time.Second), o.GapTimeout, o.Chunk)
 	w.awaitsStores, w.ownStore = o.AppendsOnly, o.Store
 	w.join(o.Members)
@@ -187,7 +186,7 @@ func NewWriter(now time.Time, o WriterOptions) *Writer {
 
 func (w *Writer) add(p Partition) *writerPartition {
 	it := &writerPartition{cursor: newCursor(p), run: -1, seen: w.rounds}
-	it.expired, it.deletedEnd, w.known[p] = it.next, it.next, it
+	it.expired, w.known[p] = it.next, it
 	return it
 }
 
@@ -223,7 +222,7 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 	case Head:
 		w.head(now, m)
 	case GetBranch:
-		w.offerBranch(now, m)
+		w.copyBranch(now, m)
 	case DirectRecord, DirectHead, End, EpochOf, StoreHello:
 		if string(m.Topic) != w.opts.Address {
 			return
@@ -273,8 +272,7 @@ func (w *Writer) record(now time.Time, p *writerPartition, m *Message, content [
 func (w *Writer) addToRun(p *writerPartition, sequence uint64, content []byte, arrived time.Time, e Epoch) {
 	if p.run < 0 || w.runs[p.run].End() != sequence || !w.runs[p.run].Time.Equal(arrived) || w.runs[p.run].Epoch != e {
 		p.run, p.appending = len(w.runs), true
-		r := Run{Partition: p.Partition, First: sequence, Time: arrived, Epoch: e}
-		r.FollowsExpired = sequence <= p.expired && (sequence <= p.deletedEnd || p.skip.isAnswered())
+		r := Run{Partition: p.Partition, First: sequence, FollowsExpired: sequence <= p.expired, Time: arrived, Epoch: e}
 		if sequence == p.expired {
 			r.Deleted = p.deleted
 		}
@@ -342,7 +340,7 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 		return
 	}
 	if isStore {
-		p.otherStoreEnd, p.deletedEnd = max(p.otherStoreEnd, h.End), max(p.deletedEnd, h.Start)
+		p.otherStoreEnd = max(p.otherStoreEnd, h.End)
 	}
 	// Without a Detail, a store's deleted records cannot be told from those that it has missed.
 	if d := m.Detail; d != nil && (isStore || w.hasExpired(d.ReleasedAge)) && (h.Start > p.expired || h.Start == p.expired && h.Deleted != 0) {
@@ -496,6 +494,7 @@ func (w *Writer) Tick(now time.Time) {
 	if w.recheckAt = (time.Time{}); !now.Before(w.headRequestAt) {
 		w.headRequestAt = now.Add(w.opts.HeadRequestInterval)
 		w.forgetExpired()
+		maps.DeleteFunc(w.dropped, func(_ Partition, d dropped) bool { return now.After(d.Time) })
 		w.compareOwnRanges(now)
 	}
 	w.sends = append(w.sends, Send{Message: Message{Kind: GetHeads, Address: w.self}})

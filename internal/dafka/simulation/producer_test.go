@@ -52,9 +52,13 @@ func (w *simulation) addDurableProducer() *producer {
 func (p *producer) start() {
 	var state *rfc46.ProducerState
 	var err error
+	if was := p.clock; p.w.shouldFail(8) {
+		p.clock = func() time.Time { return was().Add(time.Hour) }
+	}
 	if p.disk != nil {
 		p.outbox, state, err = outbox.Open(outbox.Options{
 			FS: p.disk, Dir: "/p", Topic: p.Subject, Sync: p.syncs, NewAddress: func() string { return p.w.newID("P") }, Now: p.clock, Log: slog.New(slog.DiscardHandler),
+			Uptime: func() time.Duration { return time.Duration(p.w.now.UnixNano()) },
 		})
 	}
 	p.join(state, err)
@@ -192,8 +196,6 @@ func (p *producer) reboot() {
 	p.crash()
 	if was := p.clock; p.isRolledBack && p.w.shouldFail(2) {
 		p.clock = func() time.Time { return was().Add(-time.Hour) }
-	} else if p.w.shouldFail(8) {
-		p.clock = func() time.Time { return was().Add(time.Hour) }
 	}
 	p.disk.Remount()
 	p.start()
@@ -207,6 +209,14 @@ func (p *producer) terminate() {
 	}
 }
 
+func (p *producer) exit() {
+	p.w.events["exit"]++
+	p.w.kill(p.node)
+	if p.node = nil; p.disk != nil {
+		p.w.must(p.outbox.Close(p.machine))
+	}
+}
+
 // restartIfDone starts a new producer if this one has finished or has abandoned its partition.
 func (p *producer) restartIfDone() {
 	switch reason := p.machine.Abandoned(); {
@@ -217,10 +227,7 @@ func (p *producer) restartIfDone() {
 		p.w.kill(p.node)
 		p.join(p.outbox.Move(p.machine))
 	case p.machine.Done():
-		p.w.events["exit"]++
-		if p.w.kill(p.node); p.disk != nil {
-			p.w.must(p.outbox.Close(p.machine))
-		}
+		p.exit()
 		p.start()
 	}
 }

@@ -76,6 +76,27 @@ func TestConsumerPassesDeletedRecordsWhileAStoreIsDown(t *testing.T) {
 	}
 }
 
+// No reachable store has the producer's earlier records, which precede the subscription.
+func TestNewConsumerDoesNotWaitForOldRecordsOfARestartedProducer(t *testing.T) {
+	for _, reboots := range []bool{false, true} {
+		w, p, _ := newScenario(t, shortRetention, shortRetention)
+		w.runQuietly(2 * shortRetention)
+		p.exit()
+		w.runQuietly(time.Second)
+		c := w.addConsumer(rfc46.Latest, p.Subject)
+		if w.runQuietly(time.Second); reboots {
+			p.reboot()
+		} else {
+			w.stores[1].stop()
+			p.start()
+		}
+		p.publish()
+		if w.runQuietly(4 * time.Second); len(c.got) != 1 || len(c.skipped) > 0 {
+			t.Errorf("reboots %t: the consumer has %v, and skips %v", reboots, c.got, c.skipped)
+		}
+	}
+}
+
 func TestEmptiedStoreAcknowledgesNoOtherBranch(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		w, p, _ := newScenario(t, shortRetention)

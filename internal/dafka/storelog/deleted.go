@@ -9,7 +9,7 @@ import (
 
 // Other nodes stop waiting for the records that a store has deleted, so the store must say of which branch those were. Its first
 // record tells that, unless the record arrived after the deletion and is not known to follow the deleted ones. Such a record is
-// unlinked, and begins a log whose manifest entry says so.
+// unlinked, and begins a log whose manifest entry says so. For a partition without a first record, the manifest has the epoch.
 
 // isUnlinked reports whether a run would become the partition's first record without being known to follow the deleted ones.
 func (l *Logs) isUnlinked(r *rfc46.Run) bool {
@@ -36,16 +36,30 @@ func (p *Partition) deletedEpochLocked(h *rfc46.Holding, read map[uint64]rfc46.E
 	switch {
 	case h.Start == 0:
 		return 0, true
-	case h.Start == was.Start && (hasFirst(was) || !hasFirst(h)):
+	case h.Start == was.Start && (hasFirst(was) || !hasFirst(h) && was.Deleted != 0):
 		return was.Deleted, true
 	case !hasFirst(h):
 		e, _ := p.knownEpochLocked(h.Start-1, nil)
+		for _, x := range p.mu.pieces {
+			if e.ID == 0 && x.deleted.Last+1 == h.Start {
+				e = x.deleted.Epoch
+			}
+		}
 		return e.ID, true
 	case len(h.Tips) == 0, slices.ContainsFunc(p.mu.pieces, func(x *piece) bool { return x.unlinked == model.Offset(h.Start) }):
 		return 0, true
 	}
 	e, ok := read[h.Start]
 	return e.IDAt(h.Start - 1), ok
+}
+
+// saveDeletedEpoch is called after retention has deleted records.
+func (l *Logs) saveDeletedEpoch(p *Partition) error {
+	h := p.Holding()
+	if hasFirst(&h) || h.Deleted == 0 {
+		return nil
+	}
+	return l.assignNumbers([]*entry{{Partition: p.Partition, deleted: rfc46.Tip{Epoch: rfc46.Epoch{ID: h.Deleted}, Last: h.Start - 1}}})
 }
 
 // hasFirst reports whether the store has the first record that retention has not deleted.

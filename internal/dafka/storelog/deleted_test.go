@@ -8,7 +8,7 @@ import (
 )
 
 func TestStoreNamesOnlyTheEpochThatItHasDeleted(t *testing.T) {
-	p, old, other := part("a", "P"), rfc46.LeaderEpochID(1, 1), rfc46.LeaderEpochID(2, 1)
+	p, old, other := part("a", "P"), rfc46.ProducerEpochID(0, time.Time{}, "a"), rfc46.ProducerEpochID(0, time.Time{}, "b")
 	for name, c := range map[string]struct {
 		next rfc46.Epoch
 		want rfc46.EpochID
@@ -28,6 +28,8 @@ func TestStoreNamesOnlyTheEpochThatItHasDeleted(t *testing.T) {
 		first.Epoch, second.Epoch = rfc46.Epoch{ID: old}, c.next
 		h.append(first)
 		h.wait(2 * time.Hour)
+		expect(10, old)
+		h.restart()
 		expect(10, old)
 		h.append(second)
 		expect(10, c.want)

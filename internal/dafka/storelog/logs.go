@@ -65,7 +65,9 @@ type Logs struct {
 	opts     Options
 	dir      *datadir.Dir
 	manifest *commitlog.Log
-	mu       struct {
+	// manifestMu orders the appends to the manifest.
+	manifestMu lockorder.Mutex[lockorder.StoreManifest]
+	mu         struct {
 		lockorder.RWMutex[lockorder.Store]
 		sorted     []*Partition             // The result of Partitions, or nil.
 		unreported map[rfc46.Partition]bool // Changed since the last Report.

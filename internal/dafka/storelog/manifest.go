@@ -18,10 +18,13 @@ import (
 // manifestName is the manifest's key among the recovery points. No topic can have this name; see legalName.
 var manifestName = model.Partition{Topic: "__dafka_partitions"}
 
-// These headers of a manifest record hold the offsets of an entry in decimal digits.
+// These headers of a manifest record hold signed decimal numbers.
 const (
 	firstHeader    = "first"
 	unlinkedHeader = "unlinked"
+	// A record with these headers has no log. It has the number and the epoch of an emptied partition's last record.
+	lastHeader  = "last"
+	epochHeader = "epoch"
 )
 
 // entry is a record of the manifest, which describes one log.
@@ -31,6 +34,8 @@ type entry struct {
 	first model.Offset // NoOffset if an earlier release wrote the record.
 	// unlinked is the offset of the log's first record if that is unlinked, and otherwise not positive. See [Logs.isUnlinked].
 	unlinked model.Offset
+	// deleted is the last record that retention has deleted, if that has emptied the partition.
+	deleted rfc46.Tip
 }
 
 // openManifest opens the manifest and returns the entries whose logs exist. The others were forgotten or lost, or never
@@ -44,15 +49,19 @@ func (l *Logs) openManifest(r *datadir.Recovery) (entries []entry, err error) {
 	if err != nil {
 		return nil, err
 	}
-	skipped := func() {} // checkUnlisted reports the logs of damaged records.
+	newest := map[rfc46.Partition]int{} // Indexes of entries.
+	skipped := func() {}                // checkUnlisted reports the logs of damaged records.
 	err = l.manifest.Replay(context.Background(), l.manifest.Start(), l.manifest.End(), skipped, func(b record.Batch) error {
 		for r, err := range b.Records(0) {
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrManifest, err)
 			}
-			if name, ok := live[int32(r.Offset)]; ok && name.Topic == legalName(string(r.Key)) {
-				of := rfc46.Partition{Subject: string(r.Key), Address: string(r.Value)}
-				entries = append(entries, entry{of, name, offsetIn(&r, firstHeader), offsetIn(&r, unlinkedHeader)})
+			of := rfc46.Partition{Subject: string(r.Key), Address: string(r.Value)}
+			if i, ok := newest[of]; ok && offsetIn(&r, lastHeader) >= 0 {
+				entries[i].deleted = rfc46.Tip{Epoch: rfc46.Epoch{ID: rfc46.EpochID(offsetIn(&r, epochHeader))}, Last: uint64(offsetIn(&r, lastHeader))}
+			} else if name, ok := live[int32(r.Offset)]; ok && name.Topic == legalName(of.Subject) {
+				newest[of] = len(entries)
+				entries = append(entries, entry{Partition: of, name: name, first: offsetIn(&r, firstHeader), unlinked: offsetIn(&r, unlinkedHeader)})
 				delete(live, name.Index)
 			}
 		}
@@ -65,11 +74,17 @@ func (l *Logs) openManifest(r *datadir.Recovery) (entries []entry, err error) {
 }
 
 func (e *entry) headers() []record.Header {
-	all := []record.Header{{Key: firstHeader, Value: strconv.AppendInt(nil, int64(e.first), 10)}}
-	if e.unlinked > 0 {
-		all = append(all, record.Header{Key: unlinkedHeader, Value: strconv.AppendInt(nil, int64(e.unlinked), 10)})
+	header := func(key string, n int64) record.Header {
+		return record.Header{Key: key, Value: strconv.AppendInt(nil, n, 10)}
 	}
-	return all
+	switch first := header(firstHeader, int64(e.first)); {
+	case e.deleted.ID != 0:
+		return []record.Header{header(lastHeader, int64(e.deleted.Last)), header(epochHeader, int64(e.deleted.ID))}
+	case e.unlinked > 0:
+		return []record.Header{first, header(unlinkedHeader, int64(e.unlinked))}
+	default:
+		return []record.Header{first}
+	}
 }
 
 func offsetIn(r *record.Record, header string) model.Offset {
@@ -136,6 +151,8 @@ func (l *Logs) assignNumbers(fresh []*entry) error {
 	if len(fresh) == 0 {
 		return nil
 	}
+	l.manifestMu.Lock()
+	defer l.manifestMu.Unlock()
 	now, base := l.opts.Now().UnixMilli(), l.manifest.End()
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
 	for i, e := range fresh {

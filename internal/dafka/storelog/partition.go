@@ -35,7 +35,8 @@ type piece struct {
 	name model.Partition
 	// first is where the log began. If it starts later now, retention has deleted all earlier records of the partition.
 	first     model.Offset
-	unlinked  model.Offset                 // That of its manifest entry.
+	unlinked  model.Offset // This and deleted are those of its manifest entry.
+	deleted   rfc46.Tip
 	stored    atomic.Int64                 // Records below this offset are stored.
 	newest    atomic.Int64                 // The greatest timestamp, or not positive if that is unknown.
 	abandoned bool                         // It is damaged, or its active segment was replaced. Only Append uses this.
@@ -44,7 +45,7 @@ type piece struct {
 }
 
 func newPiece(log *commitlog.Log, e *entry) *piece {
-	x := &piece{Log: log, name: e.name, first: e.first, unlinked: e.unlinked}
+	x := &piece{Log: log, name: e.name, first: e.first, unlinked: e.unlinked, deleted: e.deleted}
 	x.stored.Store(int64(log.End()))
 	x.holes.Store(new(rfc46.Ranges))
 	return x

@@ -232,3 +232,14 @@ func TestRecordsThatFollowADamagedRepairSurviveACopy(t *testing.T) {
 	backup.MarkAsCopy()
 	h.reopenOn(backup).expectGaps(p, rfc46.Span(10, 20))
 }
+
+func TestSplitOfALogWhoseOpenFileWasDeleted(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
+	h.append(run(p, 0, 10), run(p, 10, 10))
+	h.ok(h.mem.Remove("/store/a-0/" + commitlog.FileName(0, ".log")))
+	h.logs.Split([]rfc46.Split{{Partition: p, Range: rfc46.Range{From: 10, To: 20}}})
+	if got := h.logs.Holding(p); got.HasBranch || len(got.Held().Within(rfc46.Span(10, 20))) > 0 {
+		t.Errorf("holds %+v", got)
+	}
+	h.append(run(p, 10, 10))
+}

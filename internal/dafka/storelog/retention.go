@@ -113,7 +113,7 @@ func (l *Logs) delete(now time.Time, p *Partition, log *piece, r commitlog.Reten
 	// Without this record, the next start would take the deleted segments for lost ones, and fetch them again.
 	recorded := l.dir.WithReserve(func() error { return log.RecordDeletions(now, 0, commitlog.RecoveryPoint{}) })
 	_, err2 := log.DeleteExpired(now, 0)
-	return errors.Join(err, recorded, err2)
+	return errors.Join(err, recorded, err2, l.saveDeletedEpoch(p))
 }
 
 // logRetentionError logs a retention error, with rate limiting. Offline logs have already been reported.

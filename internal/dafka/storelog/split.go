@@ -3,6 +3,7 @@ package storelog
 import (
 	"cmp"
 	"errors"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -32,8 +33,8 @@ func (l *Logs) Split(splits []rfc46.Split) {
 }
 
 func (l *Logs) split(p *Partition, s *rfc46.Split) error {
-	if s.IsCopy {
-		return l.copyToBranch(p, s.Range, "a bridge may have missed records, copying them to their own partition")
+	if s.Copy != "" {
+		return l.copyToBranch(p, s.Range, s.Copy, "a bridge may have missed records, copying them to their own partition")
 	}
 	pieces, removed := p.piecesFrom(s.Range)
 	why := commitlog.ReasonSuperseded
@@ -41,7 +42,7 @@ func (l *Logs) split(p *Partition, s *rfc46.Split) error {
 		if s.IsLostAtSource() {
 			why = commitlog.ReasonElection // The log keeps a copy for the operator.
 			l.opts.Log.Warn("truncating records that a published topic has lost", "topic", s.Subject, "producer", s.Address, "from", r.From, "to", r.To)
-		} else if err := l.copyToBranch(p, r, "sequence numbers were used twice, moving one branch to its own partition"); err != nil {
+		} else if err := l.copyToBranch(p, r, l.branchName(p, r.To-1), "sequence numbers were used twice, moving one branch to its own partition"); err != nil {
 			return err
 		}
 	}
@@ -53,7 +54,9 @@ func (l *Logs) split(p *Partition, s *rfc46.Split) error {
 	l.touch(p)
 	for _, x := range pieces {
 		err := x.Truncate(model.Offset(s.From), why)
-		if p.forgetFrom(x, min(x.End(), x.storedEnd())); err != nil {
+		if p.forgetFrom(x, min(x.End(), x.storedEnd())); errors.Is(err, fs.ErrNotExist) { // Only an open file still has the records.
+			p.addHoles(x, offsets(model.Offset(s.From), x.End()))
+		} else if err != nil {
 			return err
 		}
 	}
@@ -72,13 +75,15 @@ func (p *Partition) piecesFrom(r rfc46.Range) (pieces []*piece, removed rfc46.Ra
 	return pieces, h.Held().Within(rfc46.Ranges{r})
 }
 
-// copyToBranch durably copies a range of records to the partition of their branch, and logs the event.
-func (l *Logs) copyToBranch(p *Partition, r rfc46.Range, event string) error {
-	tip := l.epochAt(p, r.To-1).ID
-	name := tip.BranchName()
-	if tip == 0 {
-		name = l.address
+func (l *Logs) branchName(p *Partition, last uint64) string {
+	if tip := l.epochAt(p, last).ID; tip != 0 {
+		return tip.BranchName()
 	}
+	return l.address
+}
+
+// copyToBranch durably copies a range of records to the partition of their branch, and logs the event.
+func (l *Logs) copyToBranch(p *Partition, r rfc46.Range, name, event string) error {
 	branch := p.Branch(r.From, name)
 	has := l.Holding(branch)
 	for _, lacks := range rfc46.Span(max(r.From, has.Start), r.To).Without(has.Held()) {

@@ -49,6 +49,8 @@ type (
 
 	// StoreTrim is held while a Dafka store frees disk space.
 	StoreTrim [200]struct{}
+	// StoreManifest is held while a Dafka store appends to its manifest.
+	StoreManifest [205]struct{}
 	// StoreMaintenance guards the set of logs that a Dafka store's background maintenance has to visit.
 	StoreMaintenance [210]struct{}
 	// Store guards the partitions of a Dafka store.
