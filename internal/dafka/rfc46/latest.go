@@ -74,15 +74,24 @@ func (f *trackedPartition) isOld(now time.Time, age Age) bool {
 	return !f.since.IsZero() && age.duration() > elapsed(f.since, now)
 }
 
+// noteOld adds an epoch's old records to the history, and those of its parent, at which a store that lags may end.
+func (f *trackedPartition) noteOld(e Epoch, to uint64) {
+	if e.Base > 0 {
+		f.history = f.history.Extend(Epoch{ID: e.Parent, Base: e.Base - 1}, e.Base)
+	}
+	f.history = f.history.Extend(e, to)
+}
+
 // passOld moves f past the old records that a message names.
 func (c *Consumer) passOld(now time.Time, f *trackedPartition, m *Message) {
 	if d := m.Detail; d != nil && d.Start > f.next && !f.isOld(now, m.Age) && f.isOld(now, d.ReleasedAge) {
+		f.noteOld(Epoch{ID: d.Deleted, Base: d.Start - 1}, d.Start)
 		c.moveTo(now, &f.cursor, d.Start) // A producer may learn that age after the consumer's SEEK.
 	}
 	if m.Sequence < f.next || !f.isOld(now, m.Age) {
 		return
 	}
-	if f.history = f.history.Extend(m.lastEpoch(), m.Sequence+1); m.Sequence == f.next {
+	if f.noteOld(m.lastEpoch(), m.Sequence+1); m.Sequence == f.next {
 		c.advance(now, &f.cursor)
 	} else {
 		c.moveTo(now, &f.cursor, m.Sequence+1)
@@ -98,7 +107,7 @@ func (c *Consumer) position(now time.Time, m *Message) {
 	switch isPast := m.Sequence > f.next; {
 	case isPast && f.isOld(now, m.Age), !isPast && f.seek != nil:
 		if f.seek = nil; isPast {
-			f.history = f.history.Extend(m.Epoch, m.Sequence)
+			f.noteOld(m.Epoch, m.Sequence)
 		}
 		c.moveTo(now, &f.cursor, m.Sequence)
 	case f.seek != nil && m.First == uint64(f.seek.margin): // The response includes records that may be new.

@@ -200,7 +200,21 @@ func dropMisplacedBatch(log *commitlog.Log) error {
 	if at, ok := log.UnconfirmedFrom(); ok {
 		return log.Truncate(at, commitlog.ReasonUnreachable)
 	}
+	for _, d := range log.Damaged() { // Damaged bytes explain a gap only if they can have had that many records.
+		if bytes := d.End - d.Position; d.Segment == log.ActiveBase() && bytes > 0 && int64(d.To-d.From) > bytes && isLastBatch(log, d.To) {
+			return log.Truncate(d.From, commitlog.ReasonUnreachable)
+		}
+	}
 	return nil
+}
+
+func isLastBatch(log *commitlog.Log, base model.Offset) bool {
+	v, err := log.ReadVerified(base, log.End(), 1, true)
+	if err != nil {
+		return false
+	}
+	defer v.Close()
+	return base < log.End() && v.End() == log.End()
 }
 
 // openExisting opens a log, and forgets any loss, which matters only for leader elections.

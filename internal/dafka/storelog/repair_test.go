@@ -233,13 +233,24 @@ func TestRecordsThatFollowADamagedRepairSurviveACopy(t *testing.T) {
 	h.reopenOn(backup).expectGaps(p, rfc46.Span(10, 20))
 }
 
-func TestSplitOfALogWhoseOpenFileWasDeleted(t *testing.T) {
+func TestSplitAfterADeletedSegment(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true, SegmentBytes: 1500}), part("a", "P")
+	h.append(run(p, 0, 10), run(p, 10, 10), run(p, 20, 10))
+	h.restart()
+	h.ok(h.mem.Remove("/store/a-0/" + commitlog.FileName(10, ".log")))
+	h.wait(scrubPause)
+	h.logs.Split([]rfc46.Split{{Partition: p, Range: rfc46.Range{From: 20, To: 30}}})
+	h.expect(p, 0, 0, 10)
+	h.restart()
+	h.expect(p, 0, 0, 10)
+}
+
+func TestDamagedBaseOffsetAfterDamageDoesNotRenumberRecords(t *testing.T) {
 	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
 	h.append(run(p, 0, 10), run(p, 10, 10))
-	h.ok(h.mem.Remove("/store/a-0/" + commitlog.FileName(0, ".log")))
-	h.logs.Split([]rfc46.Split{{Partition: p, Range: rfc46.Range{From: 10, To: 20}}})
-	if got := h.logs.Holding(p); got.HasBranch || len(got.Held().Within(rfc46.Span(10, 20))) > 0 {
-		t.Errorf("holds %+v", got)
-	}
-	h.append(run(p, 10, 10))
+	size := h.find(p).Bytes()
+	h.append(run(p, 20, 10))
+	h.flip("a-0", size-1)
+	h.flip("a-0", size+5)
+	h.reopenOn(h.mem.KillClone()).expect(p, 0, 0, 10)
 }

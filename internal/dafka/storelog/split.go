@@ -3,6 +3,7 @@ package storelog
 import (
 	"cmp"
 	"errors"
+	"io"
 	"io/fs"
 	"slices"
 	"time"
@@ -54,9 +55,10 @@ func (l *Logs) split(p *Partition, s *rfc46.Split) error {
 	l.touch(p)
 	for _, x := range pieces {
 		err := x.Truncate(model.Offset(s.From), why)
-		if p.forgetFrom(x, min(x.End(), x.storedEnd())); errors.Is(err, fs.ErrNotExist) { // Only an open file still has the records.
-			p.addHoles(x, offsets(model.Offset(s.From), x.End()))
-		} else if err != nil {
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
+			err = l.rewriteBefore(p, x, s.From, why)
+		}
+		if p.forgetFrom(x, min(x.End(), x.storedEnd())); err != nil {
 			return err
 		}
 	}
@@ -130,7 +132,28 @@ func (l *Logs) keepStartOfBatch(p *Partition, x *piece, end uint64) error {
 	if err != nil || len(batches) == 0 || uint64(batches[0].End()) == end {
 		return err
 	}
-	e := &entry{Partition: p.Partition, first: batches[0].BaseOffset()}
+	return l.copyToNewLog(p, rfc46.Range{From: uint64(max(batches[0].BaseOffset(), x.Start())), To: end})
+}
+
+// rewriteBefore takes the place of a truncation that a missing or shortened segment prevents. It copies the records before a
+// sequence number that no other log has, and empties the log.
+func (l *Logs) rewriteBefore(p *Partition, x *piece, end uint64, why commitlog.Reason) error {
+	only := x.held().Within(rfc46.Span(0, end))
+	for _, other := range p.pieces() {
+		if other != x {
+			only = only.Without(other.held())
+		}
+	}
+	for _, r := range only {
+		if err := l.copyToNewLog(p, r); err != nil {
+			return err
+		}
+	}
+	return x.TruncateFullyAndStartAt(x.Start(), why)
+}
+
+func (l *Logs) copyToNewLog(p *Partition, r rfc46.Range) error {
+	e := &entry{Partition: p.Partition, first: model.Offset(r.From)}
 	if err := l.assignNumbers([]*entry{e}); err != nil {
 		return err
 	}
@@ -138,7 +161,7 @@ func (l *Logs) keepStartOfBatch(p *Partition, x *piece, end uint64) error {
 	if err != nil {
 		return err
 	}
-	err = l.readRuns(p, rfc46.Range{From: max(uint64(e.first), uint64(x.Start())), To: end}, func(runs []rfc46.Run) (err error) {
+	err = l.readRuns(p, r, func(runs []rfc46.Run) (err error) {
 		for i := 0; i < len(runs) && err == nil; i++ {
 			err = l.write(kept, &runs[i])
 		}
