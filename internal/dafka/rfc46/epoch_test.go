@@ -323,8 +323,8 @@ func TestStoreCopiesABranchInDoubtAcrossItsGap(t *testing.T) {
 	request := inEpoch(record(GetBranch, "", "P", "t", 29), e)
 	request.Detail = &Detail{Store: "cluster", History: History{{e.ID, 0, 4, false}}}
 	var got []Range
-	for range 4 {
-		w.Handle(startTime, request, nil, "B")
+	for i := range time.Duration(4) {
+		w.Handle(after(i*time.Minute), request, nil, "B")
 		for _, s := range w.Drain().Splits {
 			got = append(got, s.Range)
 			w.Stored(startTime, p.Branch(s.From, s.Copy), Holding{Start: s.From, End: s.To})

@@ -195,9 +195,13 @@ func (w *Writer) splitLaterEpochs(now time.Time, p *writerPartition, own Tip, ow
 	}
 }
 
+// split gives up a branch, unless the last split was too recent. While other stores disagree, the writer can get it back at once.
 func (w *Writer) split(now time.Time, p *writerPartition, s Split) {
-	isBackingOff := p.held.HasBranch && now.Before(w.dropped[p.Partition].Time) // The last split has failed.
-	if len(p.Address) <= maxName-maxBranchSuffix && !isBackingOff {
+	switch sinceLast := now.Sub(w.dropped[p.Partition].Time.Add(-w.maxRetry)); {
+	case len(p.Address) > maxName-maxBranchSuffix, p.held.HasBranch && sinceLast < w.maxRetry:
+	case sinceLast < w.retry && !w.opts.AppendsOnly: // A bridge's splits wait for its controller anyway.
+		w.RequestHeads(now)
+	default:
 		w.abandon(p)
 		p.isSplitting, w.splits = true, append(w.splits, s)
 		w.dropped[p.Partition] = dropped{Mark{s.From, now.Add(w.maxRetry)}, w.opts.Log.EpochAt(p.Partition, s.From).ID}

@@ -186,6 +186,8 @@ func (l *Logs) reopen(e *entry, r *datadir.Recovery) error {
 		if batches, _ := l.NewReader().read(p, x, uint64(end-1), uint64(end)); len(batches) > 0 {
 			x.newest.Store(batches[0].MaxTimestamp())
 			x.tip.Store(&rfc46.Tip{Epoch: runbatch.EpochOf(batches[0]), Last: uint64(end - 1)})
+		} else {
+			x.newest.Store(l.opts.Now().UnixMilli())
 		}
 	}
 	l.changed(p)

@@ -38,7 +38,7 @@ type piece struct {
 	unlinked  model.Offset // This and deleted are those of its manifest entry.
 	deleted   rfc46.Tip
 	stored    atomic.Int64                 // Records below this offset are stored.
-	newest    atomic.Int64                 // The greatest timestamp, or not positive if that is unknown.
+	newest    atomic.Int64                 // The greatest timestamp or a later time, or not positive if the log is empty.
 	abandoned bool                         // It is damaged, or its active segment was replaced. Only Append uses this.
 	holes     atomic.Pointer[rfc46.Ranges] // The offsets at which reads have found no intact record.
 	tip       atomic.Pointer[rfc46.Tip]    // A record whose epoch needs no read, usually the last one.

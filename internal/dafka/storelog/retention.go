@@ -70,7 +70,7 @@ func (l *Logs) apply(now time.Time, p *Partition, log *piece, r commitlog.Retent
 		err = l.delete(now, p, log, r)
 	}
 	// Beside damaged batches, a log believes its time index, which may be damaged too.
-	if l.logRetentionError(err); err != nil || r.Age > 0 && r.Limit == log.storedEnd() && len(log.Damaged()) > 0 {
+	if l.logRetentionError(err); err != nil || r.Age > 0 && r.Limit == log.storedEnd() && len(*log.holes.Load()) > 0 {
 		l.expireDamaged(now, p, log)
 	}
 }
