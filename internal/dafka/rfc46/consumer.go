@@ -262,7 +262,7 @@ func (c *Consumer) record(now time.Time, m *Message, content []byte) {
 	switch {
 	case f == nil:
 	case m.Epoch.ID != 0 && !c.checkBranch(now, f, m, content), m.Sequence < f.next:
-	case m.Sequence == f.next && !c.concludeSkip(now, &f.cursor, m.Epoch):
+	case m.Sequence == f.next && f.skip.isPending() && !c.concludeSkip(now, &f.cursor, m.Epoch):
 	case m.Sequence == f.next:
 		c.deliver(f, m, content)
 		c.advance(now, &f.cursor)

@@ -352,3 +352,20 @@ func TestRebootedProducerTakesNoAgeFromAStoreThatLags(t *testing.T) {
 		}
 	}
 }
+
+// The repair of a damaged end and the next record arrive in one turn.
+func TestWriterJoinsNoTwoBranches(t *testing.T) {
+	p, own := Partition{"t", "P"}, Epoch{ID: producerEpochBit | 1}
+	repaired, next := inEpoch(record(DirectRecord, "A", "P", "t", 9), own), inEpoch(record(DirectRecord, "A", "P", "t", 10), Epoch{ID: producerEpochBit | 2})
+	for _, records := range [][]*Message{{repaired, next}, {next, repaired}} {
+		w := NewWriter(startTime, WriterOptions{Address: "A", Log: lineage{Range{0, 9}, []Epoch{own}}})
+		w.Stored(startTime, p, Holding{End: 10, Gaps: Span(9, 10), Tips: []Tip{{own, 8}}})
+		w.Handle(startTime, record(DirectHead, "A", "P", "t", 10), nil, "R")
+		for _, m := range records {
+			w.Handle(startTime, m, nil, "R")
+		}
+		if n, _ := w.Pending(); n != 1 {
+			t.Errorf("with %d first, the writer takes %d records", records[0].Sequence, n)
+		}
+	}
+}

@@ -29,7 +29,7 @@ type step struct {
 func (c *Consumer) follows(now time.Time, f *trackedPartition, m *Message) bool {
 	for t := range m.tips() {
 		switch {
-		case len(f.history) == 0 && len(f.skip.Ranges) == 0 && t.Base < f.next && f.next <= t.Last+1: // The position came without epochs.
+		case len(f.history) == 0 && !f.skip.isPending() && t.Base < f.next && f.next <= t.Last+1: // The position came without epochs.
 			f.note(t.Epoch, f.next-1)
 		case !f.history.hasMissed(t, f.next) && !f.hasGoneBack(m):
 		case t.Last == m.Sequence && c.precedesSubscription(now, f, m.Age):

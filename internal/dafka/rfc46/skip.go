@@ -16,6 +16,8 @@ type skip struct {
 	repeatTo uint64
 }
 
+func (s *skip) isPending() bool { return len(s.Ranges) > 0 }
+
 func (s *skip) isRepeated(to uint64) bool { return to <= s.repeatTo }
 
 // noteSkip takes note that c is about to pass its gap.
@@ -35,7 +37,7 @@ func (f *fetcher) noteSkip(now time.Time, c *cursor) {
 
 // undoSkip returns to the first skipped record that a node offers.
 func (f *fetcher) undoSkip(now time.Time, c *cursor, offer *Holding) {
-	if len(c.skip.Ranges) == 0 {
+	if !c.skip.isPending() {
 		return
 	}
 	if back := c.skip.Within(offer.Held()); len(back) > 0 {
@@ -44,14 +46,10 @@ func (f *fetcher) undoSkip(now time.Time, c *cursor, offer *Holding) {
 	}
 }
 
-// concludeSkip reports whether c may take its next record, which has the given epoch. If that follows a skip that may have been
-// about another branch, c goes back and asks all stores instead.
+// concludeSkip reports whether c may take the record after its pending skip. If the record's epoch shows that the skip may have
+// been about another branch, c goes back and asks all stores instead.
 func (f *fetcher) concludeSkip(now time.Time, c *cursor, e Epoch) bool {
-	s := &c.skip
-	if len(s.Ranges) == 0 {
-		return true
-	}
-	before := e.IDAt(c.next - 1)
+	s, before := &c.skip, e.IDAt(c.next - 1)
 	if !f.awaitsStores || before == 0 || before.Is(s.epoch) || now.Before(s.trustedUntil) {
 		s.Ranges = nil
 		return true

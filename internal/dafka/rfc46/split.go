@@ -63,22 +63,33 @@ func (w *Writer) AnnounceBranch(now time.Time, of Partition, h Holding) {
 
 // fits reports whether the record at a cursor agrees with its neighbors. Otherwise the writer asks which branch is longer.
 func (w *Writer) fits(now time.Time, p *writerPartition, c *cursor, e Epoch) bool {
-	before := c.tip.Epoch
-	if c.tip.ID == 0 || c.tip.Last+1 != c.next {
-		before = tipAt(p.held.Tips, c.next-1)
-	}
+	fillsGap := c == p.repair && c.next+1 == c.end
 	switch {
 	case len(w.dropped) > 0 && w.dropped[p.Partition].rejects(now, c.next, e.ID):
-	case before.ID.Contradicts(e.IDAt(c.next - 1)):
+	case p.epochBefore(c.next).Contradicts(e.IDAt(c.next - 1)):
 		w.queueAck(p) // The ACK shows a producer that it was rolled back.
 		w.askEpoch(now, p, c.next)
-	case c == p.repair && c.next+1 == c.end && w.opts.Log != nil && w.opts.Log.EpochAt(p.Partition, c.end).IDAt(c.next).Contradicts(e.ID):
+	case fillsGap && c.end == p.held.End && p.next > c.end && p.appending: // The next record is not in the log yet.
+	case fillsGap && w.opts.Log != nil && w.opts.Log.EpochAt(p.Partition, c.end).IDAt(c.next).Contradicts(e.ID):
 		w.askEpoch(now, p, c.end)
 	default:
 		c.tip = Tip{e, c.next}
 		return true
 	}
 	return false
+}
+
+// epochBefore returns the epoch of the record before a sequence number, if that ends a stored range or a run of either cursor.
+func (p *writerPartition) epochBefore(sequence uint64) EpochID {
+	switch stored := tipAt(p.held.Tips, sequence-1); {
+	case stored.ID != 0:
+		return stored.ID
+	case p.repair != nil && p.repair.tip.Last+1 == sequence:
+		return p.repair.tip.ID
+	case p.tip.Last+1 == sequence:
+		return p.tip.ID
+	}
+	return 0
 }
 
 // askEpoch asks the stores for the epoch of a record. The requests that several messages cause are sent once.

@@ -251,7 +251,7 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 func (w *Writer) record(now time.Time, p *writerPartition, m *Message, content []byte, age Age) {
 	sequence := m.Sequence
 	switch c := p.cursorAt(sequence); {
-	case p.isSplitting, sequence == c.next && !w.concludeSkip(now, c, m.Epoch):
+	case p.isSplitting, sequence == c.next && c.skip.isPending() && !w.concludeSkip(now, c, m.Epoch):
 	case sequence == c.next && m.Epoch.ID != 0 && !w.fits(now, p, c, m.Epoch):
 	case sequence == c.next:
 		var arrived time.Time
