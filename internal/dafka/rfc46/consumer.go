@@ -217,7 +217,7 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 	}
 	switch m.Kind {
 	case Record:
-		c.record(now, m, content)
+		c.record(now, m, content, from)
 	case GetEnd:
 		if f := c.known[Partition{Subject: string(m.Topic), Address: string(m.Address)}]; f != nil {
 			c.sends = append(c.sends, endOf(f.Partition, f.address, 0, f.next, &Detail{Members: c.members}))
@@ -228,7 +228,7 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 		}
 		switch m.Kind {
 		case DirectRecord:
-			c.record(now, m, content)
+			c.record(now, m, content, from)
 		case DirectHead:
 			c.directHead(now, m, from)
 		case Position:
@@ -239,7 +239,7 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 			c.sendHello(m.Address)
 		}
 	case Head:
-		c.head(now, m)
+		c.head(now, m, from)
 	}
 }
 
@@ -257,11 +257,11 @@ func (c *Consumer) answer(now time.Time, m *Message) {
 	c.resolveDoubts(now, f, m)
 }
 
-func (c *Consumer) record(now time.Time, m *Message, content []byte) {
+func (c *Consumer) record(now time.Time, m *Message, content []byte, from string) {
 	f := c.find(now, m)
 	switch {
 	case f == nil:
-	case m.Epoch.ID != 0 && !c.checkBranch(now, f, m, content), m.Sequence < f.next:
+	case m.Epoch.ID != 0 && !c.checkBranch(now, f, m, content, from), m.Sequence < f.next:
 	case m.Sequence == f.next && f.skip.isPending() && !c.concludeSkip(now, &f.cursor, m.Epoch):
 	case m.Sequence == f.next:
 		c.deliver(f, m, content)
@@ -282,8 +282,8 @@ func (c *Consumer) deliver(f *trackedPartition, m *Message, content []byte) {
 	}
 }
 
-func (c *Consumer) head(now time.Time, m *Message) {
-	if f := c.find(now, m); f != nil && c.follows(now, f, m) {
+func (c *Consumer) head(now time.Time, m *Message, from string) {
+	if f := c.find(now, m); f != nil && c.follows(now, f, m, from) {
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
 	}
@@ -300,11 +300,15 @@ func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 	isStore := !m.isFromProducer(from)
 	if c.hasResponse = c.hasResponse || isStore; f.missed != nil {
 		c.noteSource(now, &f.missed.cursor, m, isStore)
+		f.missed.step().noteTips(m.storeTips())
+		if !isStore {
+			f.missed.releasedEnd = max(f.missed.releasedEnd, m.Holding().Start)
+		}
 	}
 	if len(m.storeTips()) > 0 { // The records may be of a new branch.
 		c.undoSkip(now, &f.cursor, new(m.Holding()))
 	}
-	if c.follows(now, f, m) {
+	if c.follows(now, f, m, from) {
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
 		c.noteSource(now, &f.cursor, m, isStore)
@@ -363,9 +367,11 @@ func (c *Consumer) track(p Partition, next uint64) *trackedPartition {
 func (c *Consumer) Tick(now time.Time) {
 	c.tick(now, func(cur *cursor, s Skip) {
 		if cur.bounded {
-			s.To = min(s.To, cur.end)
+			s.To = c.known[s.Partition].missed.limitGap()
 		}
-		c.out.Skips = append(c.out.Skips, s)
+		if s.From < s.To {
+			c.out.Skips = append(c.out.Skips, s)
+		}
 	})
 	for _, f := range c.catchingUp {
 		c.continueMissed(now, f)

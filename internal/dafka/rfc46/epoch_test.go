@@ -369,3 +369,46 @@ func TestWriterJoinsNoTwoBranches(t *testing.T) {
 		}
 	}
 }
+
+func TestConsumerFetchesABranchFromBeforeItsGapFirst(t *testing.T) {
+	p, had, first, lost := Partition{"t", "P"}, producerEpochBit|1, Epoch{ID: producerEpochBit | 2}, producerEpochBit|3
+	last := Epoch{ID: producerEpochBit | 4, Base: 11, Parent: lost}
+	c := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: 20}, Histories: map[Partition]History{p: {{had, 0, 20, true}}}})
+	c.Subscribe(startTime, "t")
+	proof := inEpoch(record(Head, "t", "P", "t", 12), last)
+	proof.Detail = &Detail{Start: 13}
+	c.Handle(startTime, proof, nil, "P")
+	head := record(DirectHead, "C", "P", "t", 12)
+	head.Detail = &Detail{Store: "A", Gaps: Span(10, 11), Tips: []Tip{{first, 9}, {last, 12}}}
+	var wanted []EpochID
+	for at := time.Duration(0); at < 20*time.Second; at += time.Second {
+		c.Handle(after(at), head, nil, "R")
+		c.Tick(after(at))
+		for _, s := range c.Drain().Sends {
+			if s.Kind == Fetch {
+				wanted = append(wanted, s.Epoch.ID)
+			}
+		}
+	}
+	if wanted = slices.Compact(wanted); !slices.Equal(wanted, []EpochID{lost, first.ID}) {
+		t.Errorf("fetches the epochs %x", wanted)
+	}
+}
+
+func TestConsumerSkipsNoMissedRecordThatItsProducerHasYetToStore(t *testing.T) {
+	p, had := Partition{"t", "P"}, Epoch{ID: producerEpochBit | 1}
+	c := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: 20}, Histories: map[Partition]History{p: {{had.ID, 0, 20, true}}}})
+	c.Subscribe(startTime, "t")
+	proof := inEpoch(record(Head, "t", "P", "t", 12), Epoch{ID: producerEpochBit | 2, Base: 8, Parent: had.ID})
+	proof.Detail = &Detail{Start: 10}
+	c.Handle(startTime, proof, nil, "P")
+	head := record(DirectHead, "C", "P", "t", 19)
+	head.Detail = &Detail{Store: "A", Gaps: Span(8, 13), Tips: []Tip{{had, 19}}}
+	for at := time.Duration(0); at < time.Minute; at += time.Second {
+		c.Handle(after(at), head, nil, "R")
+		c.Tick(after(at))
+	}
+	if got := c.Drain().Skips; !slices.Equal(got, []Skip{{p, 8, 10}}) {
+		t.Errorf("skips %v", got)
+	}
+}

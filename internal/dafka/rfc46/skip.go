@@ -49,7 +49,7 @@ func (f *fetcher) undoSkip(now time.Time, c *cursor, offer *Holding) {
 // concludeSkip reports whether c may take the record after its pending skip. If the record's epoch shows that the skip may have
 // been about another branch, c goes back and asks all stores instead.
 func (f *fetcher) concludeSkip(now time.Time, c *cursor, e Epoch) bool {
-	s, before := &c.skip, e.IDAt(c.next - 1)
+	s, before := &c.skip, e.IDAt(c.next-1)
 	if !f.awaitsStores || before == 0 || before.Is(s.epoch) || now.Before(s.trustedUntil) {
 		s.Ranges = nil
 		return true
