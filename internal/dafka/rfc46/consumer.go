@@ -286,6 +286,7 @@ func (c *Consumer) head(now time.Time, m *Message, from string) {
 	if f := c.find(now, m); f != nil && c.follows(now, f, m, from) {
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
+		c.awaitProducer(now, &f.cursor, m)
 	}
 }
 

@@ -93,6 +93,14 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 	f.checkWhenPassable(c)
 }
 
+// awaitProducer restarts the wait at a gap if a producer's HEAD shows that it still has c's next record. The stores will get that
+// record and acknowledge it, whatever they have responded so far.
+func (f *fetcher) awaitProducer(now time.Time, c *cursor, head *Message) {
+	if d := head.Detail; f.awaitsStores && d != nil && d.Store == "" && !d.Unstored && d.Start <= c.next && c.next <= head.Sequence {
+		c.gap.until = now.Add(f.gapTimeout)
+	}
+}
+
 // noteStillLacking ends the wait if retention or a full producer has moved on during the previous one, and none of the nodes that
 // responded then has the record. With a full wait for each step, the cursor would never catch up with a busy partition.
 func (c *cursor) noteStillLacking(source string) {

@@ -169,3 +169,35 @@ func TestConsumerSkipsNothingThatAProducerAtRestStillHas(t *testing.T) {
 		t.Errorf("the consumer has skipped to %d, want 200", passed)
 	}
 }
+
+// The only store has lost records that still lack their second acknowledgement, and no fetch reaches the producer.
+func TestNodesPassNoRecordThatItsProducerOffers(t *testing.T) {
+	const producerStops = 2 * time.Minute
+	stored, buffered := record(DirectHead, "N", "P", "t", 19), record(Head, "t", "P", "t", 19)
+	stored.Detail, buffered.Detail = &Detail{Store: "A", Gaps: Span(0, 10), Members: Members{{ID: "A"}}}, &Detail{}
+	f := func(name string, handle func(time.Time, *Message, []byte, string), tick func(time.Time) []Send) {
+		for at := time.Duration(0); at < 2*producerStops; at += 100 * time.Millisecond {
+			if at < producerStops && at%time.Second == 0 {
+				handle(after(at), buffered, nil, "P")
+			}
+			for _, s := range slices.Clone(tick(after(at))) {
+				switch {
+				case s.Kind != Fetch:
+				case s.Sequence == 0:
+					handle(after(at), stored, nil, "RA")
+				case at < producerStops:
+					t.Errorf("the %s skips after %v", name, at)
+					return
+				default:
+					return
+				}
+			}
+		}
+		t.Errorf("the %s waits for a producer that has stopped", name)
+	}
+	c := NewConsumer(ConsumerOptions{Address: "N", Reset: Earliest})
+	c.Subscribe(startTime, "t")
+	f("consumer", c.Handle, func(now time.Time) []Send { c.Tick(now); return c.Drain().Sends })
+	w := NewWriter(startTime, WriterOptions{Address: "N", SkipTimeout: 5 * time.Second, AppendsOnly: true})
+	f("bridge", w.Handle, func(now time.Time) []Send { w.Tick(now); return w.Drain().Sends })
+}

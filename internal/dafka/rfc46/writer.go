@@ -321,6 +321,7 @@ func (w *Writer) head(now time.Time, m *Message) {
 	}
 	p.markPublished(m.Sequence)
 	w.fetchIfMissing(now, &p.cursor)
+	w.awaitProducer(now, &p.cursor, m)
 	if m.Detail != nil {
 		w.noteOffer(now, p, new(m.Holding()))
 		w.compare(now, p, m)
