@@ -89,9 +89,8 @@ func TestLogThatIsPutBackAfterAnElectionIsServed(t *testing.T) {
 		putBack = append(putBack, moveAway(t, n, fmt.Sprint("letters-", p)))
 	}
 	n.Again()
-	if status, _ := cli.Try("cluster status"); !strings.Contains(status, "barnabas partition elect letters -p 0 --unclean") {
-		t.Errorf("status does not offer the election:\n%s", status)
-	}
+	// Status names the partitions once the node has reported their logs to the controller.
+	awaitOutput(t, cli, "cluster status", "barnabas partition elect letters -p 0 --unclean")
 	for p := range partitions {
 		cli.Run(fmt.Sprint("partition elect letters --unclean --yes -p ", p))
 		cli.WithInput(strings.Repeat("x", 1+p) + "\n").Run(fmt.Sprint("produce letters --partition ", p))
