@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/consequences"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/adminacl"
 	"github.com/barnabas-log/barnabas/wire"
@@ -412,21 +412,10 @@ func brokerAuthorizer(ctx context.Context, c *admin.Client) (*acl.Authorizer, er
 	}
 	j := new(acl.Authorizer)
 	j.ACLs = j.ACLs.With(acls...)
-	all, err := c.Overview(ctx)
-	if err != nil || len(all.Nodes) == 0 {
-		return nil, err
-	}
-	broker := admin.Resource{Kind: admin.BrokerResource, Name: strconv.Itoa(int(all.Nodes[0].ID))}
-	settings, err := c.Settings(ctx, []admin.Resource{broker}, "super.users", "allow.everyone.if.no.acl.found")
-	for _, s := range settings[broker] {
-		switch {
-		case s.Value == nil:
-		case s.Name == "super.users":
-			j.SuperUsers = config.SuperUsers(*s.Value)
-		case s.Name == "allow.everyone.if.no.acl.found":
-			j.AllowIfNoACL = *s.Value == "true"
-		}
-	}
+	const superUsersKey, allowKey = "super.users", "allow.everyone.if.no.acl.found"
+	settings, err := dynconfig.DescribeAnyBroker(ctx, c, dynconfig.DescribeOptions{Keys: []string{superUsersKey, allowKey}})
+	values := dynconfig.Values(settings)
+	j.SuperUsers, j.AllowIfNoACL = config.SuperUsers(values[superUsersKey]), values[allowKey] == "true"
 	return j, err
 }
 

@@ -33,8 +33,7 @@ func (r *callerRights) read(ctx context.Context, a *admin.Client, topics []strin
 	if r.onTopic = topicsWithout(ctx, a, acl.Delete, topics); len(r.onTopic) == 0 {
 		return nil
 	}
-	nodes, _ := a.Cluster().Nodes(ctx) // Without a response, the cluster may be either.
-	r.mayBeKafka = len(nodes) == 0 || dynconfig.BrokerValues(ctx, a, nodes[0].ID, dynconfig.DiskPercentKey)[dynconfig.DiskPercentKey] == ""
+	r.mayBeKafka = dynconfig.AnyBrokerValue(ctx, a, dynconfig.DiskPercentKey) == "" // Without a response, the cluster may be either.
 	if r.onCluster = clusterOperations(ctx, a); !lacks(r.onCluster, acl.Describe) {
 		r.acls, err = a.ACLs(ctx)
 	}

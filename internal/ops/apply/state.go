@@ -166,11 +166,8 @@ func (s *state) readACLs(ctx context.Context, a *admin.Client) (err error) {
 		s.hasNoAuthorizer = true
 		return nil
 	}
-	if nodes, _ := a.Cluster().Nodes(ctx); len(nodes) > 0 {
-		const key = "allow.everyone.if.no.acl.found"
-		value := dynconfig.BrokerValues(ctx, a, nodes[0].ID, key)[key]
-		s.allowsByDefault, s.deniesByDefault = strings.EqualFold(value, "true"), strings.EqualFold(value, "false")
-	}
+	value := dynconfig.AnyBrokerValue(ctx, a, "allow.everyone.if.no.acl.found")
+	s.allowsByDefault, s.deniesByDefault = strings.EqualFold(value, "true"), strings.EqualFold(value, "false")
 	return err
 }
 

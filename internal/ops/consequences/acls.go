@@ -43,10 +43,8 @@ func (added AddACLs) ConcernsCluster() bool {
 func (added AddACLs) assess(ctx context.Context, c *Cluster) (r Report) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	const key = "allow.everyone.if.no.acl.found"
 	var existing []admin.ACL
-	nodes, _ := c.Admin.Cluster().Nodes(ctx)
-	allowsByDefault := len(nodes) > 0 && isTrue(dynconfig.BrokerValues(ctx, c.Admin.Once(), nodes[0].ID, key)[key])
+	allowsByDefault := isTrue(dynconfig.AnyBrokerValue(ctx, c.Admin.Once(), "allow.everyone.if.no.acl.found"))
 	if allowsByDefault {
 		existing, _ = c.Admin.ACLs(ctx) // If in doubt, warn.
 	}

@@ -160,19 +160,20 @@ func formatMillis(ms int64) string {
 // settingValues returns the current value of a setting, and the value that applies once it is unset for r. It assumes the
 // fallback if the broker cannot describe the setting, because a user may be allowed to alter settings but not to describe them.
 func settingValues(ctx context.Context, client *admin.Client, r dynconfig.Resource, key, fallback string) (current, inherited string) {
-	described := r
-	if r.Name == "" { // Describing the cluster-wide defaults does not show inherited values, but describing any broker does.
-		if nodes, err := client.Cluster().Nodes(ctx); err == nil && len(nodes) > 0 {
-			described.Name = strconv.Itoa(int(nodes[0].ID))
-		}
+	options, isClusterWide := dynconfig.DescribeOptions{Keys: []string{key}, Synonyms: true}, r.Name == ""
+	var list []dynconfig.Setting
+	var err error
+	if isClusterWide { // Describing the cluster-wide defaults does not show inherited values, but describing any broker does.
+		list, err = dynconfig.DescribeAnyBroker(ctx, client, options)
+	} else {
+		list, err = dynconfig.Describe(ctx, client, r, options)
 	}
-	list, err := dynconfig.Describe(ctx, client, described, dynconfig.DescribeOptions{Keys: []string{key}, Synonyms: true})
 	if err != nil || len(list) == 0 {
 		return fallback, fallback
 	}
 	var values, inheritedValues []string // In order of precedence.
 	for _, s := range list[0].Synonyms {
-		if s.Value == nil || described != r && s.Source == dynconfig.Broker.Word {
+		if s.Value == nil || isClusterWide && s.Source == dynconfig.Broker.Word {
 			continue
 		}
 		value := inMillis(s.Key, *s.Value)
@@ -181,7 +182,7 @@ func settingValues(ctx context.Context, client *admin.Client, r dynconfig.Resour
 			inheritedValues = append(inheritedValues, value)
 		}
 	}
-	if list[0].Value != nil && described == r {
+	if list[0].Value != nil && !isClusterWide {
 		values = []string{*list[0].Value}
 	}
 	return append(values, fallback)[0], append(inheritedValues, fallback)[0]

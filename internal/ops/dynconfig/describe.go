@@ -2,10 +2,13 @@ package dynconfig
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // MinISRKey is the setting for the minimum ISR size that acks=all writes require.
@@ -69,6 +72,27 @@ func Describe(ctx context.Context, a *admin.Client, r Resource, o DescribeOption
 	return settings, nil
 }
 
+// brokerTimeout limits the wait for a broker while there are others to ask, because a host that is down gives no error.
+const brokerTimeout = 3 * time.Second
+
+// DescribeAnyBroker returns the settings of the first broker that responds, for settings that all brokers should share. A
+// broker that has stopped is still listed until it is fenced.
+func DescribeAnyBroker(ctx context.Context, a *admin.Client, o DescribeOptions) ([]Setting, error) {
+	nodes, err := a.Cluster().Nodes(ctx)
+	if err != nil || len(nodes) == 0 {
+		return nil, err
+	}
+	last := len(nodes) - 1
+	for _, n := range nodes[:last] {
+		bounded, cancel := context.WithTimeout(ctx, brokerTimeout)
+		list, err := Describe(bounded, a.Once(), OfBroker(n.ID), o)
+		if cancel(); err == nil || errors.Is(err, wire.ClusterAuthorizationFailed) {
+			return list, err
+		}
+	}
+	return Describe(ctx, a, OfBroker(nodes[last].ID), o)
+}
+
 // BrokerValuesWithSecrets is like [BrokerValues], but also returns "" for each secret that is set.
 func BrokerValuesWithSecrets(ctx context.Context, a *admin.Client, id model.NodeID) map[string]string {
 	out := map[string]string{}
@@ -89,11 +113,19 @@ const DiskPercentKey = "log.retention.disk.percent"
 // BrokerValues returns a broker's settings, either all or the named keys. A Kafka broker lacks the Barnabas-specific
 // keys, which are then simply missing from the result.
 func BrokerValues(ctx context.Context, a *admin.Client, id model.NodeID, keys ...string) map[string]string {
+	list, _ := Describe(ctx, a, OfBroker(id), DescribeOptions{Keys: keys}) // The caller sees that settings are missing.
+	return Values(list)
+}
+
+// AnyBrokerValue returns a setting as [DescribeAnyBroker] finds it, or "" if no broker describes it.
+func AnyBrokerValue(ctx context.Context, a *admin.Client, key string) string {
+	list, _ := DescribeAnyBroker(ctx, a, DescribeOptions{Keys: []string{key}})
+	return Values(list)[key]
+}
+
+// Values returns the settings that have a value, by key.
+func Values(list []Setting) map[string]string {
 	out := map[string]string{}
-	list, err := Describe(ctx, a, OfBroker(id), DescribeOptions{Keys: keys})
-	if err != nil {
-		return out
-	}
 	for _, c := range list {
 		if c.Value != nil {
 			out[c.Key] = *c.Value

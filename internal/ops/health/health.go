@@ -421,6 +421,9 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 	if err == nil && (len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1) {
 		err = errors.New("describe quorum: the response omits the metadata log")
 	}
+	if err == nil {
+		err = responseError("describe quorum", r.Topics[0].Partitions[0].ErrorCode)
+	}
 	if err != nil {
 		return nil, err
 	}

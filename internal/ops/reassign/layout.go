@@ -207,23 +207,15 @@ func (l *Layout) ChainOf(topic string) *config.Chain {
 // ReadChains returns a cluster's chains. Kafka has none. If inMetadata is false, they come from the nodes' configuration
 // files.
 func ReadChains(ctx context.Context, a *admin.Client) (chains []config.Chain, inMetadata bool, err error) {
-	read := func(r dynconfig.Resource) (*string, error) {
-		found, err := dynconfig.Describe(ctx, a.Once(), r, dynconfig.DescribeOptions{Keys: []string{config.ChainsKey}})
-		if err != nil || len(found) == 0 {
-			return nil, err
-		}
-		return found[0].Value, nil
+	options := dynconfig.DescribeOptions{Keys: []string{config.ChainsKey}}
+	found, err := dynconfig.Describe(ctx, a.Once(), dynconfig.BrokerDefaults(), options)
+	if _, inMetadata = dynconfig.Values(found)[config.ChainsKey]; err == nil && !inMetadata {
+		found, err = dynconfig.DescribeAnyBroker(ctx, a.Once(), options)
 	}
-	value, err := read(dynconfig.BrokerDefaults())
-	if inMetadata = value != nil; err == nil && !inMetadata {
-		var nodes []cluster.Node
-		if nodes, err = a.Cluster().Nodes(ctx); err == nil && len(nodes) > 0 {
-			value, err = read(dynconfig.OfBroker(nodes[0].ID))
-		}
-	}
-	if err != nil || value == nil || *value == "" {
+	value := dynconfig.Values(found)[config.ChainsKey]
+	if err != nil || value == "" {
 		return nil, inMetadata, err
 	}
-	chains, err = config.ParseChains(strings.Split(*value, ","))
+	chains, err = config.ParseChains(strings.Split(value, ","))
 	return chains, inMetadata, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
@@ -39,6 +40,7 @@ func PlanRemoval(ctx context.Context, a *admin.Client, id model.NodeID, force bo
 		return nil, fmt.Errorf("node %d is up, or was a few seconds ago: stop it before you remove it", id)
 	}
 	if r.isBroker {
+		awaitFencing(ctx, a, id)
 		l, err := ReadLayout(ctx, a)
 		if err == nil {
 			err = l.CheckNode(id)
@@ -65,6 +67,27 @@ func PlanRemoval(ctx context.Context, a *admin.Client, id model.NodeID, force bo
 	quorumEffects, err := voters.RemovalEffects(ctx, a, id)
 	r.Effects = append(r.Effects, quorumEffects...)
 	return r, err
+}
+
+// fencingTimeout is a little longer than the default of broker.session.timeout.ms in Kafka.
+const fencingTimeout = 10 * time.Second
+
+// awaitFencing waits while a broker is listed as live but does not respond. Even after a clean stop the other brokers
+// list it for a moment, and for a whole election if it was the controller.
+func awaitFencing(ctx context.Context, a *admin.Client, id model.NodeID) {
+	ctx, cancel := context.WithTimeout(ctx, fencingTimeout)
+	defer cancel()
+	_ = cluster.Retry(ctx, func() error { // The caller finds out whether the broker is down.
+		nodes, err := a.Cluster().Nodes(ctx)
+		if err != nil || !slices.ContainsFunc(nodes, func(n cluster.Node) bool { return n.ID == id }) {
+			return err
+		}
+		b, err := a.Cluster().Node(ctx, id)
+		if err == nil {
+			_, err = b.Do(ctx, wire.UpTo{Request: wire.NewApiVersionsRequest()})
+		}
+		return err
+	})
 }
 
 // assumeElectionsWithout returns the read-only partitions whose only replica that is down is on a node, and lets the

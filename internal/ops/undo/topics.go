@@ -78,7 +78,7 @@ func (t *topic) checkDelete(ctx context.Context) error {
 		return fmt.Errorf("it has %s=true", protectionKey)
 	}
 	const enableKey = "delete.topic.enable"
-	if nodes, _ := t.Admin.Cluster().Nodes(ctx); len(nodes) > 0 && dynconfig.BrokerValues(ctx, t.Admin.Once(), nodes[0].ID, enableKey)[enableKey] == "false" {
+	if dynconfig.AnyBrokerValue(ctx, t.Admin.Once(), enableKey) == "false" {
 		return fmt.Errorf("the cluster has %s=false", enableKey)
 	}
 	t.assess(ctx, consequences.DeleteTopics{t.entry.Name})

@@ -42,7 +42,11 @@ func Describe(ctx context.Context, a *admin.Client) (*Quorum, error) {
 		return nil, err
 	}
 	q := &Quorum{Cluster: &health.Cluster{Nodes: nodes}}
-	state, err := q.Cluster.Quorum(ctx, a.Cluster())
+	var state *wire.DescribeQuorumResponsePartitionData
+	err = cluster.Retry(ctx, func() (err error) { // During an election, Kafka responds with NOT_LEADER_OR_FOLLOWER.
+		state, err = q.Cluster.Quorum(ctx, a.Cluster())
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
