@@ -29,6 +29,11 @@ func (b *Broker) startBridge() error {
 	if !b.config.Dafka.Enable {
 		return nil
 	}
+	// A rehearsal has the addresses of production's published topics, and the records that it acknowledged would be deleted with it.
+	if b.quorum.Image().IsRemoteReadOnly() {
+		b.log("bridge").Warn("ignoring dafka.enable, because this cluster was restored with --read-only")
+		return nil
+	}
 	settings, err := b.meshConfig()
 	if err != nil {
 		return fmt.Errorf("dafka.config: %w", err)
