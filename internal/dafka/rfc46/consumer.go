@@ -313,6 +313,7 @@ func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
 		c.noteSource(now, &f.cursor, m, isStore)
+		c.awaitProducer(now, &f.cursor, m)
 	}
 	c.resolveDoubts(now, f, m)
 }

@@ -93,11 +93,15 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 	f.checkWhenPassable(c)
 }
 
-// awaitProducer restarts the wait at a gap if a producer's HEAD shows that it still has c's next record. The stores will get that
-// record and acknowledge it, whatever they have responded so far.
+// awaitProducer keeps c from passing the records that a producer's head shows in its buffer. The stores will get those and
+// acknowledge them, whatever they have responded so far.
 func (f *fetcher) awaitProducer(now time.Time, c *cursor, head *Message) {
-	if d := head.Detail; f.awaitsStores && d != nil && d.Store == "" && !d.Unstored && d.Start <= c.next && c.next <= head.Sequence {
-		c.gap.until = now.Add(f.gapTimeout)
+	switch d, g := head.Detail, &c.gap; {
+	case !f.awaitsStores || d == nil || d.Store != "" || d.Unstored || head.Sequence < max(d.Start, c.next):
+	case d.Start <= c.next:
+		g.until = now.Add(f.gapTimeout)
+	case !g.isExpired:
+		g.end = min(g.end, d.Start)
 	}
 }
 

@@ -201,3 +201,20 @@ func TestNodesPassNoRecordThatItsProducerOffers(t *testing.T) {
 	w := NewWriter(startTime, WriterOptions{Address: "N", SkipTimeout: 5 * time.Second, AppendsOnly: true})
 	f("bridge", w.Handle, func(now time.Time) []Send { w.Tick(now); return w.Drain().Sends })
 }
+
+func TestGapEndsAtTheProducersFirstRecord(t *testing.T) {
+	stored, buffered := record(DirectHead, "C", "P", "t", 29), record(DirectHead, "C", "P", "t", 29)
+	stored.Detail, buffered.Detail = &Detail{Store: "A", Gaps: Span(0, 20), Members: Members{{ID: "A"}}}, &Detail{Start: 10}
+	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
+	c.Subscribe(startTime, "t")
+	var skips []Skip
+	for at := time.Duration(0); at < time.Minute && len(skips) == 0; at += time.Second {
+		c.Handle(after(at), buffered, nil, "P")
+		c.Handle(after(at), stored, nil, "RA")
+		c.Tick(after(at))
+		skips = c.Drain().Skips
+	}
+	if want := []Skip{{Partition{"t", "P"}, 0, 10}}; !slices.Equal(skips, want) {
+		t.Errorf("skips %v, want %v", skips, want)
+	}
+}
