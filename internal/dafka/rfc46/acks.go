@@ -18,6 +18,13 @@ type storeAck struct {
 	checked uint64 // The restarts before this sequence number need no check.
 	// unprovenSince is when the store began to acknowledge deleted records of an unknown epoch, or zero.
 	unprovenSince time.Time
+	members       Members // The stores that it knows. C stores have no such list, and are in none.
+}
+
+// isUnawareOf reports whether a's store has yet to hear of b's. If its own copy is damaged, consumers would not wait for b's.
+func (a *storeAck) isUnawareOf(b *storeAck) bool {
+	_, found := a.members.find(b.store)
+	return !found && len(a.members) > 0 && len(b.members) > 0
 }
 
 // maxStores is the number of distinct stores tracked. Further stores' acknowledgements are ignored.
@@ -48,6 +55,9 @@ func (p *Producer) ack(m *Message, from string) {
 		end = min(end, gap.From)
 	}
 	a.node, a.end = from, end
+	if m.Detail != nil {
+		a.members = a.members.Merge(m.Detail.Members...)
+	}
 	p.check.storeEnd = max(p.check.storeEnd, end)
 	p.applyAck(a)
 }
@@ -102,6 +112,9 @@ func (p *Producer) uncheckedRestart(a *storeAck) (Mark, bool) {
 func (p *Producer) applyAck(changed *storeAck) {
 	ends := make([]uint64, len(p.acks))
 	for i, a := range p.acks {
+		if p.opts.MinAcks > 1 && slices.ContainsFunc(p.acks, a.isUnawareOf) {
+			continue // The next HEAD tells it.
+		}
 		ends[i] = a.end
 		if restart, ok := p.uncheckedRestart(a); ok {
 			ends[i] = restart.Sequence
