@@ -58,7 +58,8 @@ func (m *mesh) configFile() string {
 
 func (b *bridgedMesh) client(options ...kgo.Opt) *kgo.Client {
 	b.Helper()
-	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(b.node.Addr), kgo.MetadataMinAge(1e7)}, options...)...)
+	// Without AlwaysRetryEOF, franz-go fails its buffered records if a node is killed before its first response on a connection.
+	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(b.node.Addr), kgo.MetadataMinAge(1e7), kgo.AlwaysRetryEOF()}, options...)...)
 	if err != nil {
 		b.Fatal(err)
 	}

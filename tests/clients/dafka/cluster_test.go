@@ -90,13 +90,14 @@ func TestBridgeSurvivesFailoversAndMoves(t *testing.T) {
 	var load sync.WaitGroup
 	defer load.Wait()
 	defer stop()
+	var produced kgo.FirstErrPromise
 	sent := 0
 	load.Go(func() {
 		for ; loading.Err() == nil; sent++ {
 			if _, err := sensor.Publish(t.Context(), content(sensor, sent)); err != nil {
 				t.Error(err)
 			}
-			kafka.Produce(t.Context(), kgo.StringRecord(fmt.Sprint(sent)), nil)
+			kafka.Produce(t.Context(), kgo.StringRecord(fmt.Sprint(sent)), produced.Promise())
 			time.Sleep(20 * time.Millisecond)
 		}
 	})
@@ -114,6 +115,8 @@ func TestBridgeSurvivesFailoversAndMoves(t *testing.T) {
 	b.moveOffLeader("orders")
 	stop()
 	load.Wait()
+	must(t, kafka.Flush(testContext(t)))
+	must(t, produced.Err())
 	b.finish(sensor)
 	b.expectInKafka(sensor, 0, sent)
 	b.expect(b.consumer("sensors"), sensor, 0, sent)
