@@ -4,7 +4,6 @@ package runbatch
 
 import (
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
-	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
@@ -28,9 +27,8 @@ func Length(contents [][]byte) int {
 	return len(contents)
 }
 
-// Append appends a batch to buf, and also returns the batch alone.
-func Append(buf []byte, b *record.Builder, base model.Offset, timestamp int64, e rfc46.Epoch, contents [][]byte) ([]byte, record.Batch, error) {
-	b.Reset(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
+// Append appends a batch to buf, and also returns the batch alone. The builder must be empty, and sets the batch's header.
+func Append(buf []byte, b *record.Builder, timestamp int64, e rfc46.Epoch, contents [][]byte) ([]byte, record.Batch, error) {
 	var headers []record.Header
 	if e.ID != 0 {
 		headers = []record.Header{{Key: epochHeader, Value: e.Append(nil)}}

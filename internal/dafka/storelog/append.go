@@ -226,7 +226,10 @@ func (l *Logs) write(x *piece, r *rfc46.Run) (err error) {
 
 func (l *Logs) encode(buf []byte, base model.Offset, now int64, e rfc46.Epoch, contents [][]byte) ([]byte, error) {
 	b := l.appender.builder
-	out, _, err := runbatch.Append(buf, b, base, now, e, contents)
+	b.Reset(record.BuilderOptions{
+		BaseOffset: base, LeaderEpoch: model.NoEpoch, Producer: &record.Producer{ID: model.NoProducer, Epoch: -1, Sequence: baseSequenceAt(base)},
+	})
+	out, _, err := runbatch.Append(buf, b, now, e, contents)
 	if b.Size() > maxRetainedBuffer {
 		l.appender.builder = record.NewBuilder(record.BuilderOptions{})
 	}

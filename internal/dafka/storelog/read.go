@@ -3,6 +3,7 @@ package storelog
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
@@ -14,6 +15,12 @@ import (
 
 // readBytes limits one read of a log, so that requests take turns.
 const readBytes = 512 << 10
+
+var errBaseOffset = errors.New("the batch's base offset is damaged")
+
+// baseSequenceAt returns the base sequence of a store's batch, which repeats its base offset. The checksum does not cover that
+// offset, and next to a gap no other batch shows that it is wrong.
+func baseSequenceAt(base model.Offset) int32 { return int32(base & math.MaxInt32) }
 
 // Reader reads verified records. What it finds damaged or missing becomes a gap in the partition's holding. It is not
 // safe for concurrent use.
@@ -80,6 +87,10 @@ func (r *Reader) read(p *Partition, x *piece, from, end uint64) ([]record.Batch,
 		case errors.Is(err, commitlog.ErrDamaged) && !hasScrubbed:
 			r.logs.locateDamage(p, x)
 			continue
+		case errors.Is(err, errBaseOffset):
+			r.logs.noteDamage(p, x, model.Offset(from), resumes, "err", err)
+			r.logs.changed(p)
+			return nil, nil
 		case err == nil && len(r.batches) == 0:
 			p.addHoles(x, offsets(model.Offset(from), resumes))
 			r.logs.changed(p)
@@ -108,6 +119,11 @@ func (r *Reader) load(x *piece, from model.Offset, maxBytes int) (resumes model.
 			return b.BaseOffset(), nil
 		case b.Count() == 0: // It has replaced damaged records.
 			return b.End(), nil
+		case b.BaseSequence() != record.NoSequence && b.BaseSequence() != baseSequenceAt(b.BaseOffset()):
+			if len(r.batches) == 0 {
+				err = errBaseOffset
+			}
+			return b.End(), err
 		default:
 			r.batches, from = append(r.batches, b), b.End()
 		}
@@ -142,14 +158,18 @@ func (l *Logs) locateDamage(p *Partition, x *piece) {
 	// If the scrub fails, so does the next read, which reports that.
 	_ = commitlog.NewScrubber(x.Log).Scrub(context.Background(), commitlog.ScrubOptions{SuspectOnly: true})
 	for _, d := range x.Damaged() {
-		if n := p.addHoles(x, offsets(d.From, d.To)); n > 0 {
-			l.stat.damaged.Add(n)
-			l.opts.Log.Error("damaged records, fetching them from other stores",
-				"topic", p.Subject, "producer", p.Address, "from", d.From, "to", d.To, "dir", x.Dir(), "file", d.File(), "err", d.Err)
-		}
+		l.noteDamage(p, x, d.From, d.To, "file", d.File(), "err", d.Err)
 	}
 	p.damaged.Store(true)
 	l.changed(p)
+}
+
+func (l *Logs) noteDamage(p *Partition, x *piece, from, to model.Offset, details ...any) {
+	if n := p.addHoles(x, offsets(from, to)); n > 0 {
+		l.stat.damaged.Add(n)
+		l.opts.Log.With("topic", p.Subject, "producer", p.Address, "from", from, "to", to, "dir", x.Dir()).
+			Error("damaged records, fetching them from other stores", details...)
+	}
 }
 
 // Locate returns the last record that is known to have arrived before a time, or the zero Mark.

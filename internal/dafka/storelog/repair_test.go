@@ -254,3 +254,18 @@ func TestDamagedBaseOffsetAfterDamageDoesNotRenumberRecords(t *testing.T) {
 	h.flip("a-0", size+5)
 	h.reopenOn(h.mem.KillClone()).expect(p, 0, 0, 10)
 }
+
+// The wrong offset is within the range of the damaged batches around it.
+func TestDamagedBaseOffsetBetweenDamageDoesNotRenumberRecords(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
+	h.append(run(p, 0, 100))
+	second := h.find(p).Bytes()
+	h.append(run(p, 100, 1))
+	third := h.find(p).Bytes()
+	h.append(run(p, 101, 199), run(p, 300, 10))
+	for _, at := range []int64{100, second + 7, third + 100} {
+		h.flip("a-0", at)
+	}
+	h.wait(scrubPause)
+	h.expect(p, 0, 300, 310)
+}
