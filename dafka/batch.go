@@ -6,6 +6,7 @@ import "github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 type batch struct {
 	records []Record
 	epochs  []rfc46.Epoch // The epoch of each record, or nil if none has one.
+	gaps    []*rfc46.Gaps // The [rfc46.Delivery.Gaps] of each record, or nil if none has any.
 }
 
 func newBatch(deliveries []rfc46.Delivery) (b batch) {
@@ -14,6 +15,12 @@ func newBatch(deliveries []rfc46.Delivery) (b batch) {
 	}
 	for i := range deliveries {
 		d := &deliveries[i]
+		if d.Gaps != nil {
+			if b.gaps == nil {
+				b.gaps = make([]*rfc46.Gaps, len(deliveries))
+			}
+			b.gaps[i] = d.Gaps
+		}
 		if b.records[i] = (Record{d.Subject, d.Address, d.Sequence, d.Content}); d.Epoch.ID == 0 {
 			continue
 		}
@@ -33,14 +40,19 @@ func (b *batch) cut(n int) (front batch) {
 	if front.records, b.records = b.records[:n:n], b.records[n:]; b.epochs != nil {
 		front.epochs, b.epochs = b.epochs[:n], b.epochs[n:]
 	}
+	if b.gaps != nil {
+		front.gaps, b.gaps = b.gaps[:n], b.gaps[n:]
+	}
 	return front
 }
 
-// runLength returns how many records at the front share a partition and an epoch. The batch must not be empty.
+// runLength returns how many consecutive records at the front share a partition, an epoch and gaps. The batch must not be empty.
 func (b *batch) runLength() int {
 	first := &b.records[0]
 	for i := 1; i < len(b.records); i++ {
-		if r := &b.records[i]; r.Topic != first.Topic || r.Producer != first.Producer || b.epochs != nil && b.epochs[i] != b.epochs[0] {
+		r := &b.records[i]
+		isNext := r.Sequence == first.Sequence+uint64(i) && r.Topic == first.Topic && r.Producer == first.Producer
+		if !isNext || b.epochs != nil && b.epochs[i] != b.epochs[0] || b.gaps != nil && b.gaps[i] != nil {
 			return i
 		}
 	}

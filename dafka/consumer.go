@@ -21,8 +21,9 @@ import (
 type Record struct {
 	Topic    string
 	Producer string // The producer's address. Topic and producer identify a partition.
-	// Sequence is the position in the partition, starting at 0. It goes back if sequence numbers may have been used again, because
-	// a durable producer's volume was rolled back or a published topic lost records. So it does not identify duplicates.
+	// Sequence is the position in the partition, starting at 0. It goes back if [Skipped] records arrive late, or if sequence
+	// numbers may have been used again, because a durable producer's volume was rolled back or a published topic lost records.
+	// So it does not identify duplicates.
 	Sequence uint64
 	Content  []byte
 }
@@ -34,7 +35,7 @@ type Partition struct {
 }
 
 // Skipped reports that no store has a partition's records from From up to, but not including, To. Retention has
-// deleted them, or they have been missing for consumer/gap_timeout.
+// deleted them, or they have been missing for consumer/gap_timeout. Missing records are delivered late if a store gets them.
 type Skipped struct {
 	Partition
 	From, To uint64
@@ -128,12 +129,12 @@ func (c *Consumer) closePositionStore() error {
 func (c *Consumer) join() error {
 	x := &c.config.Consumer
 	address := mesh.NewAddress()
-	next, histories := map[rfc46.Partition]uint64{}, map[rfc46.Partition]rfc46.History{}
+	next, histories, gaps := map[rfc46.Partition]uint64{}, map[rfc46.Partition]rfc46.History{}, map[rfc46.Partition]rfc46.Gaps{}
 	for of, p := range c.delivered.clone() { // The state machine is ahead of the application, and modifies its histories.
-		next[of], histories[of] = p.next, p.history
+		next[of], histories[of], gaps[of] = p.next, p.history, p.gaps
 	}
 	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{
-		Address: address, Reset: c.resetPolicy(), Siblings: x.Siblings, Positions: next, Histories: histories,
+		Address: address, Reset: c.resetPolicy(), Siblings: x.Siblings, Positions: next, Histories: histories, Gaps: gaps,
 		Since: c.since, GapTimeout: cmp.Or(c.config.GapTimeout, rfc46.Forever), DiscoveryTime: c.config.Beacon.Timeout,
 	})
 	c.closing, c.close = context.WithCancel(context.Background())
@@ -225,8 +226,8 @@ func (c *Consumer) Lag() map[Partition]uint64 {
 // Positions returns the next sequence of each partition, after the records that Next, Receive and Sink have
 // delivered.
 //
-// That is not enough to resume without loss. If sequence numbers are used again (see [Record]), a consumer that starts from
-// these positions misses the new records below them. Store a [Consumer.Checkpoint] instead.
+// That is not enough to resume without loss. A consumer that starts from these positions misses the records that appear below
+// them (see [Record]). Store a [Consumer.Checkpoint] instead.
 func (c *Consumer) Positions() map[Partition]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -239,7 +240,7 @@ func (c *Consumer) Positions() map[Partition]uint64 {
 
 // Checkpoint returns an opaque value with which a later consumer resumes: see [ConsumerOptions]. It covers the records that
 // Next and Receive have returned, and those of the calls of Sink that have returned. Besides the positions, it has the times
-// of the subscriptions, and what tells records with the same sequence number apart.
+// of the subscriptions, the gaps, and what tells records with the same sequence number apart.
 func (c *Consumer) Checkpoint() []byte {
 	c.mu.Lock()
 	done := c.progressLocked()
@@ -307,6 +308,9 @@ func (c *Consumer) markDelivered(b batch, held bool) bool {
 		first, last, epoch := &run.records[0], &run.records[len(run.records)-1], run.firstEpoch()
 		of := rfc46.Partition{Subject: first.Topic, Address: first.Producer}
 		p := c.delivered[of]
+		if run.gaps != nil && run.gaps[0] != nil {
+			p.gaps = *run.gaps[0]
+		}
 		if held && c.positionStore != nil {
 			p.moveBefore(epoch, first.Sequence)
 			c.holdLocked(of, p)
@@ -323,7 +327,7 @@ func (c *Consumer) holdLocked(of rfc46.Partition, p position) {
 	if _, ok := c.held[of]; !ok {
 		start := len(c.heldEpochs)
 		c.heldEpochs = append(c.heldEpochs, p.history...)
-		c.held[of] = position{p.next, c.heldEpochs[start:]}
+		c.held[of] = position{p.next, c.heldEpochs[start:], p.gaps}
 	}
 }
 

@@ -15,24 +15,28 @@ import (
 type position struct {
 	next    uint64
 	history rfc46.History // Empty if the records have no epochs.
+	gaps    rfc46.Gaps
 }
 
 // movePast counts the records of one epoch from first to last as processed. It may modify the history in place.
 func (p *position) movePast(e rfc46.Epoch, first, last uint64) {
 	p.moveBefore(e, first)
-	p.next, p.history = last+1, p.history.Add(e, first).Add(e, last)
+	p.next, p.history = max(p.next, last+1), p.history.Add(e, first).Add(e, last)
+	p.gaps = p.gaps.Without(e.ID, rfc46.Range{From: first, To: last + 1})
 }
 
-// moveBefore makes a record the next one. The earlier records of its epoch have been processed or passed.
+// moveBefore makes a record the next one, unless it is in a gap. The earlier records of its epoch have been processed or passed.
 func (p *position) moveBefore(e rfc46.Epoch, sequence uint64) {
 	if e.ID != 0 {
 		p.history = p.history.OrBefore(p.next).Extend(e, sequence)
 	}
-	p.next = sequence
+	if _, isLate := p.gaps.Find(e.ID, rfc46.Range{From: sequence, To: sequence + 1}); !isLate {
+		p.next = sequence
+	}
 }
 
 func (p position) equal(q position) bool {
-	return p.next == q.next && slices.Equal(p.history, q.history)
+	return p.next == q.next && slices.Equal(p.history, q.history) && slices.Equal(p.gaps, q.gaps)
 }
 
 type positions map[rfc46.Partition]position
@@ -41,7 +45,7 @@ type positions map[rfc46.Partition]position
 func (all positions) clone() positions {
 	out := make(positions, len(all))
 	for of, p := range all {
-		out[of] = position{p.next, slices.Clone(p.history)}
+		out[of] = position{p.next, slices.Clone(p.history), p.gaps}
 	}
 	return out
 }

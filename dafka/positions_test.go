@@ -25,7 +25,9 @@ func stretch(e rfc46.Epoch, to uint64) rfc46.Stretch {
 	return rfc46.Stretch{Epoch: e.ID, From: e.Base, To: to, IsLeaf: true}
 }
 
-func positionAt(next uint64, history ...rfc46.Stretch) position { return position{next, history} }
+func positionAt(next uint64, history ...rfc46.Stretch) position {
+	return position{next: next, history: history}
+}
 
 func deliveries(of rfc46.Partition, e rfc46.Epoch, first, end uint64) (all []rfc46.Delivery) {
 	for sequence := first; sequence < end; sequence++ {
@@ -86,6 +88,30 @@ func TestStoredPositionHasOnlyProcessedRecords(t *testing.T) {
 		}
 		expectPositions(t, "stored", stored.positions, step.stored)
 		expectPositions(t, "checkpoint", delivered.positions, step.delivered)
+	}
+}
+
+func TestStoredGapsHaveTheLateRecordsThatAreNotProcessed(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "positions")
+	c, err := newTestConsumer(t, file, ConsumerOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	gap := func(from, to uint64) rfc46.Gap { return rfc46.Gap{Range: rfc46.Range{From: from, To: to}} }
+	c.deliver(newBatch([]rfc46.Delivery{
+		{Partition: partitionQ, Sequence: 9, Gaps: &rfc46.Gaps{gap(2, 9)}},
+		{Partition: partitionQ, Sequence: 2},
+		{Partition: partitionQ, Sequence: 5},
+		{Partition: partitionQ, Sequence: 6},
+	}))
+	for i, want := range []position{{next: 9, gaps: rfc46.Gaps{gap(2, 9)}}, {next: 10, gaps: rfc46.Gaps{gap(2, 9)}}, {next: 10, gaps: rfc46.Gaps{gap(3, 5), gap(6, 9)}}} {
+		_, err := c.ReceiveMost(t.Context(), i+1)
+		errSave := c.savePositions(t.Context())
+		stored, errLoad := positionsFile(file).load(t.Context())
+		if err := errors.Join(err, errSave, errLoad); err != nil {
+			t.Fatal(err)
+		}
+		expectPositions(t, "stored", stored.positions, positions{partitionQ: want})
 	}
 }
 

@@ -22,6 +22,7 @@ type commit struct {
 type commitMetadata struct {
 	Since  map[string]time.Time `json:"since"`
 	Epochs rfc46.History        `json:"epochs,omitempty"`
+	Gaps   rfc46.Gaps           `json:"gaps,omitempty"`
 	// Producer is the address that the position belongs to, which matters once the Kafka partition is retired. Only a position
 	// with epochs or in a branch has it.
 	Producer string `json:"producer,omitempty"`
@@ -36,7 +37,7 @@ type committed struct {
 }
 
 func newCommit(p model.Partition, of rfc46.Partition, at position) commit {
-	c := commit{Partition: p, next: at.next}
+	c := commit{Partition: p, next: at.next, commitMetadata: commitMetadata{Gaps: at.gaps}}
 	if origin, _ := of.Origin(); len(at.history) > 0 || origin != of {
 		c.Epochs, c.Producer = at.history, of.Address
 	}
@@ -50,8 +51,16 @@ func startCommits(start map[model.Partition]model.Offset) (commits []commit) {
 	return commits
 }
 
+// maxMetadataBytes is the default of offset.metadata.max.bytes.
+const maxMetadataBytes = 4096
+
 func (c *commit) offset() (admin.GroupOffset, error) {
-	text, err := json.Marshal(c.commitMetadata)
+	m := c.commitMetadata
+	text, err := json.Marshal(m)
+	for len(text) > maxMetadataBytes && len(m.Gaps) > 1 {
+		m.Gaps = m.Gaps.Limit(len(m.Gaps) * 3 / 4)
+		text, err = json.Marshal(m)
+	}
 	return admin.GroupOffset{Next: model.Offset(c.next), Epoch: model.NoEpoch, Metadata: string(text)}, err
 }
 
@@ -101,14 +110,14 @@ func (c *commit) positionIn(entry rfc46.Partition, isRetired bool) (of rfc46.Par
 	named, origins := rfc46.Partition{Subject: c.Topic, Address: c.Producer}, originsOf(entry)
 	switch {
 	case named == entry, isRetired && len(c.Epochs) > 0 && slices.Contains(origins, named):
-		return named, position{c.next, c.Epochs}, true
+		return named, position{c.next, c.Epochs, c.Gaps}, true
 	case !isRetired:
-		return entry, position{next: c.next}, true
+		return entry, position{next: c.next, gaps: c.Gaps}, true
 	}
 	// Without epochs, the offset may be in either branch, so it counts only for the records that they share. If the origin is a
 	// branch too, a commit that does not name it may be from before that one began.
 	origin, first := entry.Origin()
-	return origin, position{next: min(c.next, first)}, named == origin || len(origins) == 1
+	return origin, position{next: min(c.next, first), gaps: c.Gaps}, named == origin || len(origins) == 1
 }
 
 // originsOf returns the partition that p is a branch of, that one's origin, and so on.

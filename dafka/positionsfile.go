@@ -25,6 +25,7 @@ type filePosition struct {
 	Partition
 	Next   uint64        `json:"next"`
 	Epochs rfc46.History `json:"epochs,omitempty"`
+	Gaps   rfc46.Gaps    `json:"gaps,omitempty"`
 	// Since is the time of the first subscription to the topic. A topic without positions has an element without a producer.
 	Since time.Time `json:"since,omitzero"`
 }
@@ -40,7 +41,7 @@ func decodeProgress(text []byte) (progress, error) {
 			return progress{}, fmt.Errorf("no position: %+v", p)
 		}
 		if p.Producer != "" {
-			kept.positions[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = position{p.Next, p.Epochs}
+			kept.positions[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = position{p.Next, p.Epochs, p.Gaps}
 		}
 		if !p.Since.IsZero() {
 			kept.since[p.Topic] = p.Since
@@ -53,7 +54,7 @@ func (done progress) encode() []byte {
 	list := make([]filePosition, 0, len(done.positions))
 	unplaced := maps.Clone(done.since)
 	for of, p := range done.positions {
-		list = append(list, filePosition{Partition{of.Subject, of.Address}, p.next, p.history, encodableTime(done.since[of.Subject])})
+		list = append(list, filePosition{Partition{of.Subject, of.Address}, p.next, p.history, p.gaps, encodableTime(done.since[of.Subject])})
 		delete(unplaced, of.Subject)
 	}
 	for topic, since := range unplaced {

@@ -127,6 +127,7 @@ func TestCommitMetadataIsShort(t *testing.T) {
 	for i := range uint64(1000) {
 		e := rfc46.Epoch{ID: rfc46.EpochID(i+1) << 32, Parent: rfc46.EpochID(i) << 32, Base: (i + 1) * length}
 		at.movePast(e, e.Base, e.Base+length-1-i%2) // Every other epoch ends in a gap, so that it is a leaf.
+		at.gaps = append(at.gaps, rfc46.Gap{Range: rfc46.Range{From: e.Base, To: e.Base + 1}, Epoch: e.ID})
 	}
 	c := consumed(0, rfc46.Partition{Subject: "t", Address: strings.Repeat("P", 255)}, at)
 	if offset, err := c.offset(); err != nil || len(offset.Metadata) > 4096 {

@@ -72,7 +72,8 @@ type Producer struct {
 // NewProducer joins a mesh. No other node has to be running yet. The producer gets a new address, and therefore a
 // new partition whose records start at 0. With producer/dir it is durable: it resumes its previous identity and
 // publishes unacknowledged records again. A copy of that directory gets a new address. So does, while it runs, a producer
-// whose directory may have been rolled back: its unacknowledged records are then numbered again from 0.
+// whose directory may have been rolled back, or whose records a bridge has skipped: its unacknowledged records are then
+// numbered again from 0.
 func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 	if topic == "" || rfc46.CheckName(topic) != nil {
 		return nil, fmt.Errorf("%w: %q", ErrTopic, topic)
@@ -135,16 +136,26 @@ func (p *Producer) moveLocked() error {
 	p.mu.Unlock()
 	_ = p.node.Close(p.closing) // Its unsent messages are obsolete.
 	p.mu.Lock()
-	state, err := p.outbox.Move(p.machine)
+	address, state, err := p.movedStateLocked()
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDir, err)
 	}
 	p.base += p.machine.First()
-	p.persistedEnd = p.base + p.outbox.End()
-	if err = p.joinLocked(p.outbox.Address(), state); p.ending {
+	p.persistedEnd = p.base + uint64(len(state.Contents))
+	if err = p.joinLocked(address, state); p.ending {
 		p.machine.Terminate()
 	}
 	return err
+}
+
+func (p *Producer) movedStateLocked() (address string, state *rfc46.ProducerState, err error) {
+	if p.outbox != nil {
+		state, err = p.outbox.Move(p.machine)
+		return p.outbox.Address(), state, err
+	}
+	address = mesh.NewAddress()
+	p.log.Warn("continuing in a new partition", "reason", p.machine.Abandoned(), "was", p.node.Address(), "producer", address)
+	return address, p.machine.Moved(), nil
 }
 
 func (p *Producer) currentNode() *mesh.Node {

@@ -155,8 +155,8 @@ func (s Assigner) retire(ctx context.Context, r retirement, limit int) (rejected
 		records, err := s.Rules.ReplaceDafkaProducers(image, r.Subject, entries, limit)
 		if err != nil {
 			records, rejected = nil, []rejection{{r.Partition, err.Error()}}
-		} else if len(r.History) > 0 {
-			records = append(records, metadata.DafkaHistory{Epochs: textOf(r.History)}.Record(r.TopicID, int32(len(entries)-1)))
+		} else if len(r.History)+len(r.Gaps) > 0 {
+			records = append(records, metadata.DafkaHistory{Epochs: textOf(r.History), Gaps: r.Gaps}.Record(r.TopicID, int32(len(entries)-1)))
 		}
 		return records, nil
 	})

@@ -38,7 +38,7 @@
 //
 // Retention and DeleteRecords remove the epochs with their records. So the cluster's metadata has an [rfc46.History] for each
 // partition whose producer has epochs, and the controller commits a new epoch before the leader appends its first record.
-// docs/formats/dafka-bridge.md has the format.
+// It does the same with a gap. docs/formats/dafka-bridge.md has the format.
 //
 // # Clusters
 //

@@ -10,7 +10,7 @@ import (
 )
 
 // history has the epochs of a stored partition, including those of its deleted records. It is written ahead of the log, and only
-// when the epoch changes. So it describes the log only after [endingAt].
+// when the epoch changes or records are skipped. So it describes the log only after [endingAt].
 type history struct {
 	load    sync.Once
 	current atomic.Pointer[historyState] // Nil until it is loaded.
@@ -113,9 +113,16 @@ func (p *meshPartition) historyWith(runs []rfc46.Run) rfc46.History {
 	return h
 }
 
-// changesEpoch reports whether the history must be saved before a run is appended.
-func (p *meshPartition) changesEpoch(r rfc46.Run) bool {
-	return !isSameEpoch(r.Epoch.ID, p.loadHistory().last) && r.End() > p.logEnd()
+// changesHistory reports whether the history must be saved before runs are appended.
+func (p *meshPartition) changesHistory(runs ...rfc46.Run) bool {
+	end, last := p.logEnd(), p.loadHistory().last
+	for _, r := range runs {
+		if r.End() > end && (!isSameEpoch(r.Epoch.ID, last) || len(r.GapAfter(end, last))+len(p.skippedIn(end, r.End())) > 0) {
+			return true
+		}
+		end = max(end, r.End())
+	}
+	return false
 }
 
 // rememberedEpoch returns the epoch of a record that need not be in the log, or 0. It does not load the history.

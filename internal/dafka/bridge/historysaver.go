@@ -14,17 +14,17 @@ import (
 
 const (
 	// maxHistoryChanges limits a request, and so its metadata batch, to 4 MiB.
-	maxHistoryChanges = 1000
+	maxHistoryChanges = 400
 	// historyTimeout is how long records wait for the controller before they are dropped, to be fetched again.
 	historyTimeout = 5 * time.Second
 	// heldRecordBytes is about the most memory that a held record takes besides its content.
 	heldRecordBytes = 160
 )
 
-var errHistoryUnsaved = errors.New("the controller has not saved the producer's epoch")
+var errHistoryUnsaved = errors.New("the controller has not saved the partition's history")
 
-// historySaver passes runs to the appender. It holds those of a partition whose epoch changes until the controller has saved the
-// history. One request is in flight at a time. Except for run, only the writer's goroutine uses it.
+// historySaver passes runs to the appender. It holds those of a partition whose history changes until the controller has saved
+// it. One request is in flight at a time. Except for run, only the writer's goroutine uses it.
 type historySaver struct {
 	bridge    *Bridge
 	appender  appender
@@ -38,10 +38,11 @@ type historySaver struct {
 
 // historySave is one partition's part in a request.
 type historySave struct {
-	part   *meshPartition
-	epochs rfc46.History
-	serial int64
-	runs   int // How many of the held runs the epochs cover.
+	part    *meshPartition
+	epochs  rfc46.History
+	skipped rfc46.Ranges
+	serial  int64
+	runs    int // How many of the held runs the epochs cover.
 
 	// The result. An older controller saves nothing, but the runs may be appended.
 	isSaved, mayAppend bool
@@ -53,7 +54,7 @@ func newHistorySave(p *meshPartition, held []rfc46.Run) historySave {
 		epochs = p.historyWith(held)
 	}
 	p.history.found.Serial++
-	return historySave{part: p, epochs: epochs, serial: p.history.found.Serial, runs: len(held)}
+	return historySave{part: p, epochs: epochs, skipped: p.skippedWith(held), serial: p.history.found.Serial, runs: len(held)}
 }
 
 func newHistorySaver(b *Bridge) *historySaver {
@@ -74,7 +75,7 @@ func (s *historySaver) store(t *table, runs []rfc46.Run, due []*meshPartition) o
 	}
 	for _, r := range runs {
 		switch p := t.byPartition[r.Partition]; {
-		case out[p] != nil, s.held[p] == nil && !p.changesEpoch(r):
+		case out[p] != nil, s.held[p] == nil && !p.changesHistory(r):
 			s.appender.appendRuns(p, out, r)
 		case s.heldBytes >= maxBacklogBytes:
 			out[p] = errHistoryUnsaved
@@ -146,12 +147,13 @@ func (s *historySaver) finish(t *table, saves []historySave, out outcomes) {
 		}
 		if save.mayAppend && t.has(p) {
 			p.history.set(save.epochs, save.isSaved)
+			p.setSkipped(save.skipped)
 			s.appender.appendRuns(p, out, s.take(p, save.runs)...)
 		} else if save.runs > 0 {
 			p.history.set(p.loadHistory().epochs, false) // The controller may have saved the new one all the same.
 			out[p] = errHistoryUnsaved
 		}
-		if later := s.held[p]; out[p] != nil || t.has(p) && !slices.ContainsFunc(later, p.changesEpoch) {
+		if later := s.held[p]; out[p] != nil || t.has(p) && !p.changesHistory(later...) {
 			s.appender.appendRuns(p, out, s.take(p, len(later))...) // After an error, it drops them.
 		}
 	}
@@ -168,7 +170,7 @@ func (s *historySaver) run(ctx context.Context) {
 			p := saves[0].part
 			if err := s.send(ctx, saves); err != nil && ctx.Err() == nil && time.Since(loggedAt) >= rejectionLogInterval {
 				loggedAt = time.Now()
-				s.bridge.opts.Log.Warn("cannot save epochs of dafka producers, records of a new epoch wait for the controller",
+				s.bridge.opts.Log.Warn("cannot save epochs of dafka producers, records of a new epoch or after a gap wait for the controller",
 					"topic", p.Subject, "partition", p.index, "partitions", len(saves), "err", err)
 			}
 		}
@@ -179,7 +181,7 @@ func (s *historySaver) run(ctx context.Context) {
 func (s *historySaver) send(ctx context.Context, saves []historySave) error {
 	var q assignmentRequest
 	for _, save := range saves {
-		p, h := save.part, metadata.DafkaHistory{Serial: save.serial, Epochs: textOf(save.epochs)}
+		p, h := save.part, metadata.DafkaHistory{Serial: save.serial, Epochs: textOf(save.epochs), Gaps: skippedText(save.skipped)}
 		q.Histories = append(q.Histories, historyChange{TopicID: p.topic, Index: p.index, LeaderEpoch: p.epoch, History: h})
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)

@@ -30,6 +30,10 @@ func (p *meshPartition) holding() rfc46.Holding {
 		}
 	}
 	start := min(max(p.first, uint64(s.Start)), end)
+	if first := p.beforeSkipped(start); first < start { // The log starts after these records, but retention has not deleted them.
+		p.noteGap(first, start)
+		start = first
+	}
 	return rfc46.Holding{Start: start, End: end, Gaps: p.gapsWithin(start, end), Time: p.timeOf(end - 1)}
 }
 

@@ -133,7 +133,7 @@ func TestStoredPartitionReportsGapsAndDeletions(t *testing.T) {
 	b.Publish(nil, c.image())
 	p := b.mu.table.parts[0]
 	run := func(first uint64, contents ...string) rfc46.Run {
-		r := rfc46.Run{Partition: p.Partition, First: first}
+		r := rfc46.Run{Partition: p.Partition, First: first, FollowsExpired: first == 5}
 		for _, s := range contents {
 			r.Contents = append(r.Contents, []byte(s))
 		}

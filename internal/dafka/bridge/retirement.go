@@ -33,6 +33,7 @@ type retirement struct {
 	From           uint64        // The branch's first sequence number.
 	Parent         rfc46.EpochID // The epoch of the record before it.
 	History        rfc46.History `json:",omitempty"` // The epochs before From, which the new partition inherits.
+	Gaps           string        `json:",omitempty"` // The skipped records before From, which it inherits too.
 	IsLostAtSource bool
 }
 
@@ -43,6 +44,7 @@ func newRetirement(p *meshPartition, s rfc46.Split) retirement {
 	}
 	if r.From > 0 {
 		r.Parent, r.History = p.ownEpochAt(r.From-1).ID, endingAt(p.loadHistory().epochs, r.From)
+		r.Gaps = skippedText(p.skippedIn(0, r.From))
 	}
 	return r
 }

@@ -51,6 +51,7 @@ type meshPartition struct {
 	mu       sync.Mutex
 	timeline rfc46.Timeline // When this leader published the records. Kafka producers may set any timestamp.
 	gaps     rfc46.Ranges   // The skipped records that this leader has come across.
+	skipped  rfc46.Ranges   // Those that the history lists. They outlast retention, and may include stored records.
 
 	// hasEpochs is set once the writer has heard of an epoch, so that other partitions cost it no read. The writer's lock guards it.
 	hasEpochs    bool
@@ -194,8 +195,9 @@ func (t *table) add(m mapping, was *table) {
 	p := was.at(m.Partition, m.first)
 	if p == nil || p.mapping != m {
 		p = &meshPartition{mapping: m, subject: []byte(m.Subject), address: []byte(m.Address)}
-		if p.isStored() {
+		if p.replica != nil && !p.published {
 			p.history.found = t.image.DafkaHistory(m.topic, m.index)
+			p.skipped = parseSkipped(p.history.found.Gaps)
 		}
 	}
 	if t.parts = append(t.parts, p); m.role == prefix {

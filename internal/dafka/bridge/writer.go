@@ -155,7 +155,7 @@ func (w *writer) reportCommittedLocked(p *meshPartition) {
 		return
 	}
 	end := max(p.first, uint64(s.HighWatermark))
-	h := rfc46.Holding{End: end}
+	h := rfc46.Holding{End: end, Gaps: p.skippedIn(0, end)}
 	if p.hasEpochs {
 		h.Tips = tipsOf(rfc46.Span(0, end), p.ownEpochAt)
 	}

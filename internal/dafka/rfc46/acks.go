@@ -16,15 +16,8 @@ type storeAck struct {
 	node    string // The address of the node that sent the last ACK.
 	end     uint64 // One past the last acknowledged sequence number.
 	checked uint64 // The restarts before this sequence number need no check.
-	// unprovenSince is when the store began to acknowledge deleted records of an unknown epoch, or zero.
-	unprovenSince time.Time
-	members       Members // The stores that it knows. C stores have no such list, and are in none.
-}
-
-// isUnawareOf reports whether a's store has yet to hear of b's. If its own copy is damaged, consumers would not wait for b's.
-func (a *storeAck) isUnawareOf(b *storeAck) bool {
-	_, found := a.members.find(b.store)
-	return !found && len(a.members) > 0 && len(b.members) > 0
+	// stuckSince is when the store first showed that it will never take the first buffered record, or zero.
+	stuckSince time.Time
 }
 
 // maxStores is the number of distinct stores tracked. Further stores' acknowledgements are ignored.
@@ -49,15 +42,12 @@ func (p *Producer) ack(m *Message, from string) {
 	}
 	if m.Detail == nil { // Such a store does not respond to a SEEK.
 		end, a.checked = max(a.end, end), MaxSequence+1
-	} else if !p.checkDeleted(a, m.Detail) {
+	} else if !p.checkPassed(a, m.Detail) {
 		return
 	} else if gap, ok := m.Detail.Gaps.From(p.First()); ok {
 		end = min(end, gap.From)
 	}
 	a.node, a.end = from, end
-	if m.Detail != nil {
-		a.members = a.members.Merge(m.Detail.Members...)
-	}
 	p.check.storeEnd = max(p.check.storeEnd, end)
 	p.applyAck(a)
 }
@@ -73,21 +63,31 @@ func (p *Producer) isContradicted(ack *Message) bool {
 	return false
 }
 
-// checkDeleted reports whether the buffered records that a store has deleted were these very records. If the store does not
-// know, it will never take them, so they need a new partition unless other stores acknowledge them.
-func (p *Producer) checkDeleted(a *storeAck, d *Detail) bool {
+// checkPassed reports whether a store has had the buffered records that it will not fetch again. A bridge may have skipped them,
+// and those that a store has deleted may have been other ones.
+func (p *Producer) checkPassed(a *storeAck, d *Detail) bool {
+	_, isInGap := d.Gaps.around(p.First())
 	switch own := p.epochAt(d.Start - 1).ID; {
+	case isInGap && d.AppendsOnly && p.opts.MinAcks != NoAcks:
+		p.noteStuck(a, ErrSkipped)
 	case d.Start <= max(p.First(), a.end) || own == 0 || own.Is(d.Deleted):
-		a.unprovenSince = time.Time{}
+		a.stuckSince = time.Time{}
 		return true
 	case d.Deleted != 0:
 		p.abandoned = ErrRolledBack
-	case a.unprovenSince.IsZero():
-		a.unprovenSince = p.now
-	case p.now.Sub(a.unprovenSince) >= p.opts.ConfirmTimeout:
-		p.abandoned = ErrUnconfirmed
+	default:
+		p.noteStuck(a, ErrUnconfirmed)
 	}
 	return false
+}
+
+// noteStuck abandons the partition unless other stores soon acknowledge the records that one will never take.
+func (p *Producer) noteStuck(a *storeAck, reason error) {
+	if a.stuckSince.IsZero() {
+		a.stuckSince = p.now
+	} else if p.now.Sub(a.stuckSince) >= p.opts.ConfirmTimeout {
+		p.abandoned = reason
+	}
 }
 
 func (p *Producer) ackOf(store string) *storeAck {
@@ -112,9 +112,6 @@ func (p *Producer) uncheckedRestart(a *storeAck) (Mark, bool) {
 func (p *Producer) applyAck(changed *storeAck) {
 	ends := make([]uint64, len(p.acks))
 	for i, a := range p.acks {
-		if p.opts.MinAcks > 1 && slices.ContainsFunc(p.acks, a.isUnawareOf) {
-			continue // The next HEAD tells it.
-		}
 		ends[i] = a.end
 		if restart, ok := p.uncheckedRestart(a); ok {
 			ends[i] = restart.Sequence

@@ -32,6 +32,8 @@ type ConsumerOptions struct {
 	Positions map[Partition]uint64
 	// Histories holds the epochs before those positions. The consumer takes ownership of the elements.
 	Histories map[Partition]History
+	// Gaps holds the records before those positions that are still due.
+	Gaps map[Partition]Gaps
 	// Since holds the time of each topic's first subscription, if an earlier incarnation made it.
 	Since map[string]time.Time
 	// Retry is the initial fetch retry backoff (default 1 s). It doubles up to MaxRetry (default 8 s).
@@ -54,13 +56,16 @@ type ConsumerOptions struct {
 }
 
 // Delivery is a record for the application. To resume after it, add it to the partition's [History], and take the next sequence
-// number as the position. That number goes back if the record is of another branch.
+// number as the position. That number goes back if the record is of another branch. A record in one of the partition's [Gaps]
+// is removed from them, and does not lower the position.
 type Delivery struct {
 	Partition
 	Sequence uint64
 	Epoch    Epoch
 	// Content aliases the slice passed to Handle.
 	Content []byte
+	// Gaps, if not nil, replaces the partition's gaps before the record is processed.
+	Gaps *Gaps
 }
 
 // Skip reports that the records in [From, To) were skipped because no store has them.
@@ -78,7 +83,7 @@ type ConsumerEffects struct {
 	Forgotten  []Partition // Their positions need no longer be stored.
 }
 
-// Consumer delivers the records of its topics, each once and in order within a partition.
+// Consumer delivers the records of its topics, each once and in order within a partition, except for [late] ones.
 //
 //	                 Reset, or a position
 //	(unknown) ──────────────────────────────▶ following ──────────────────────▶ fetching
@@ -121,6 +126,10 @@ type trackedPartition struct {
 	resumedAt  uint64 // The position with which the consumer started.
 	doubts     doubts
 	missed     *missed // Nil unless it is fetching the records of another branch.
+
+	gaps       Gaps
+	hasNewGaps bool  // The next Delivery must have them.
+	late       *late // Nil until the partition has a gap.
 }
 
 // NewConsumer returns a consumer without topics.
@@ -132,7 +141,7 @@ func NewConsumer(o ConsumerOptions) *Consumer {
 	c.awaitsStores = true
 	for _, p := range slices.SortedFunc(maps.Keys(o.Positions), Partition.Compare) {
 		f := c.track(p, max(o.Positions[p], o.Histories[p].End())) // The last record may have been a missed one.
-		f.history, f.resumedAt = o.Histories[p], f.next
+		f.history, f.gaps, f.resumedAt = o.Histories[p], o.Gaps[p], f.next
 	}
 	return c
 }
@@ -173,10 +182,15 @@ func (c *Consumer) updateWanted() {
 	c.last = nil
 	for _, f := range c.all {
 		if f.wanted = c.wants(f.Subject); !f.wanted {
-			c.stopFetch(&f.cursor)
-			c.endMissed(f)
+			c.stopFetches(f)
 		}
 	}
+}
+
+func (c *Consumer) stopFetches(f *trackedPartition) {
+	c.stopFetch(&f.cursor)
+	c.endMissed(f)
+	c.endLate(f)
 }
 
 func (c *Consumer) wants(subject string) bool {
@@ -239,7 +253,7 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 			c.sendHello(m.Address)
 		}
 	case Head:
-		c.head(now, m, from)
+		c.head(now, m)
 	}
 }
 
@@ -253,6 +267,8 @@ func (c *Consumer) answer(now time.Time, m *Message) {
 		if c.noteEnd(&f.cursor, m); f.missed != nil {
 			c.noteEnd(&f.missed.cursor, m)
 		}
+	} else {
+		c.noteOffers(now, f, m)
 	}
 	c.resolveDoubts(now, f, m)
 }
@@ -260,9 +276,9 @@ func (c *Consumer) answer(now time.Time, m *Message) {
 func (c *Consumer) record(now time.Time, m *Message, content []byte, from string) {
 	f := c.find(now, m)
 	switch {
-	case f == nil:
-	case m.Epoch.ID != 0 && !c.checkBranch(now, f, m, content, from), m.Sequence < f.next:
-	case m.Sequence == f.next && f.skip.isPending() && !c.concludeSkip(now, &f.cursor, m.Epoch):
+	case f == nil, f.late != nil && c.takeLate(now, f, m, content, from):
+	case m.Epoch.ID != 0 && !c.checkBranch(now, f, m, content), m.Sequence < f.next:
+	case m.Sequence == f.next && f.skip.isPending() && !c.leaveSkip(now, f, m.Epoch):
 	case m.Sequence == f.next:
 		c.deliver(f, m, content)
 		c.advance(now, &f.cursor)
@@ -275,15 +291,36 @@ func (c *Consumer) record(now time.Time, m *Message, content []byte, from string
 	}
 }
 
+// leaveSkip reports whether f may take the record after its pending skip, which then becomes a gap.
+func (c *Consumer) leaveSkip(now time.Time, f *trackedPartition, e Epoch) bool {
+	s := f.skip
+	if !c.concludeSkip(now, &f.cursor, e) {
+		return false
+	}
+	f.keepSkipped(s, e)
+	return true
+}
+
 func (c *Consumer) deliver(f *trackedPartition, m *Message, content []byte) {
-	c.out.Deliveries = append(c.out.Deliveries, Delivery{f.Partition, m.Sequence, m.Epoch, content})
+	mayFillGap := f.gaps.endAfter(m.Sequence)
+	if mayFillGap {
+		f.closeGaps(m.Epoch)
+	}
+	var gaps *Gaps
+	if f.hasNewGaps {
+		gaps, f.hasNewGaps = new(f.gaps), false
+	}
+	c.out.Deliveries = append(c.out.Deliveries, Delivery{f.Partition, m.Sequence, m.Epoch, content, gaps})
+	if mayFillGap {
+		f.gaps = f.gaps.Without(m.Epoch.ID, Range{m.Sequence, m.Sequence + 1})
+	}
 	if f.note(m.Epoch, m.Sequence); m.Epoch.ID == 0 {
-		f.noEpochEnd = m.Sequence + 1
+		f.noEpochEnd = max(f.noEpochEnd, m.Sequence+1)
 	}
 }
 
-func (c *Consumer) head(now time.Time, m *Message, from string) {
-	if f := c.find(now, m); f != nil && c.follows(now, f, m, from) {
+func (c *Consumer) head(now time.Time, m *Message) {
+	if f := c.find(now, m); f != nil && c.follows(now, f, m) {
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
 		c.awaitProducer(now, &f.cursor, m)
@@ -301,15 +338,12 @@ func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 	isStore := !m.isFromProducer(from)
 	if c.hasResponse = c.hasResponse || isStore; f.missed != nil {
 		c.noteSource(now, &f.missed.cursor, m, isStore)
-		f.missed.step().noteTips(m.storeTips())
-		if !isStore {
-			f.missed.releasedEnd = max(f.missed.releasedEnd, m.Holding().Start)
-		}
 	}
-	if len(m.storeTips()) > 0 { // The records may be of a new branch.
+	if isStore {
 		c.undoSkip(now, &f.cursor, new(m.Holding()))
+		c.noteOffers(now, f, m)
 	}
-	if c.follows(now, f, m, from) {
+	if c.follows(now, f, m) {
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
 		c.noteSource(now, &f.cursor, m, isStore)
@@ -369,7 +403,7 @@ func (c *Consumer) track(p Partition, next uint64) *trackedPartition {
 func (c *Consumer) Tick(now time.Time) {
 	c.tick(now, func(cur *cursor, s Skip) {
 		if cur.bounded {
-			s.To = c.known[s.Partition].missed.limitGap()
+			s.To = min(s.To, cur.end)
 		}
 		if s.From < s.To {
 			c.out.Skips = append(c.out.Skips, s)
@@ -384,7 +418,10 @@ func (c *Consumer) Tick(now time.Time) {
 	}
 	c.headRequestAt = now.Add(c.opts.HeadRequestInterval)
 	for _, f := range c.all {
-		f.doubts = nil
+		if f.doubts = nil; f.late != nil {
+			clear(f.late.asked)
+			c.continueLate(now, f)
+		}
 	}
 	if c.hasResponse {
 		c.rounds, c.hasResponse = c.rounds+1, false
@@ -408,8 +445,7 @@ func (c *Consumer) forgetExpired() {
 		if c.rounds-f.seen <= positionRounds {
 			return false
 		}
-		c.stopFetch(&f.cursor)
-		c.endMissed(f)
+		c.stopFetches(f)
 		delete(c.known, f.Partition)
 		c.out.Forgotten = append(c.out.Forgotten, f.Partition)
 		return true

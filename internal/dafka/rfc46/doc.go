@@ -37,5 +37,6 @@
 //   - Heads and ACKs say which records a store lacks ([Holding]), and stores fill these gaps from each other.
 //   - Records and heads have an [Age], from which a consumer knows what was published after it subscribed.
 //   - Nodes know the [Members] of the mesh, so they can tell a store that is down from lost records.
+//   - Consumers and bridges remember their [Gaps], and get the records late if a store offers them.
 //   - Records have an [Epoch], so nodes notice sequence numbers that were used twice, and keep both records.
 package rfc46

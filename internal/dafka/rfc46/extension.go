@@ -31,6 +31,8 @@ type Detail struct {
 	IsPublisher bool
 	// HasBranch says that a store has failed to give up a branch, so other stores' records are no copies of its own.
 	HasBranch bool
+	// AppendsOnly says that the sender of an ACK will never fill its Gaps.
+	AppendsOnly bool
 	// Members are the stores that the sender knows. A store's head has them only with Gaps, or if it declines a request.
 	Members Members
 	// History is that of a bridge, in a GET-BRANCH.
@@ -48,6 +50,7 @@ const (
 	flagBranch
 	flagDeleted
 	flagHistory
+	flagAppendsOnly
 )
 
 func (m *Message) isExtended() bool { return m.Age != 0 || m.Detail != nil || m.Epoch.ID != 0 }
@@ -72,6 +75,7 @@ func (m *Message) appendExtension(dst []byte) []byte {
 	}
 	flags |= flagIf(d.Unstored, flagUnstored) | flagIf(d.Unverified, flagUnverified) | flagIf(d.IsPublisher, flagPublisher)
 	flags |= flagIf(d.HasBranch, flagBranch) | flagIf(len(d.Tips) > 0, flagTips) | flagIf(d.Deleted != 0, flagDeleted) | flagIf(len(d.History) > 0, flagHistory)
+	flags |= flagIf(d.AppendsOnly, flagAppendsOnly)
 	dst = appendName(dst, d.Store)
 	for _, n := range [...]uint64{flags, d.Start, uint64(d.ReleasedAge), uint64(len(d.Gaps))} {
 		dst = binary.AppendUvarint(dst, n)
@@ -114,7 +118,7 @@ func (m *Message) parseExtension(b []byte) error {
 	}
 	store, flags := v.name(), v.next(0, MaxSequence)
 	d := Detail{Store: store, Unstored: flags&flagUnstored != 0, Unverified: flags&flagUnverified != 0, IsPublisher: flags&flagPublisher != 0}
-	d.HasBranch, d.Start = flags&flagBranch != 0, v.next(0, m.Sequence+1)
+	d.HasBranch, d.AppendsOnly, d.Start = flags&flagBranch != 0, flags&flagAppendsOnly != 0, v.next(0, m.Sequence+1)
 	d.ReleasedAge = Age(v.next(0, uint64(maxAge)))
 	for n, least := v.next(0, maxGaps), d.Start; n > 0 && v.err == nil; n-- {
 		from := v.next(least, m.Sequence)

@@ -113,20 +113,3 @@ func TestConsumerNamesAStoreThatIsDownAndPassesNothing(t *testing.T) {
 		}
 	}
 }
-
-func TestAcksCountTogetherOnlyIfTheirStoresKnowEachOther(t *testing.T) {
-	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MinAcks: 2})
-	if _, err := p.Publish(startTime, nil); err != nil {
-		t.Fatal(err)
-	}
-	ack := func(store string, known Members, want uint64) {
-		t.Helper()
-		p.Handle(startTime, &Message{Kind: Ack, Topic: []byte("P"), Subject: []byte("t"), Detail: &Detail{Store: store, Members: known}}, store)
-		if p.First() != want {
-			t.Fatalf("%d records are released, want %d", p.First(), want)
-		}
-	}
-	ack("A", Members{{ID: "A"}}, 0)
-	ack("B", Members{{ID: "A"}, {ID: "B"}}, 0)
-	ack("A", Members{{ID: "A"}, {ID: "B"}}, 1)
-}

@@ -36,7 +36,7 @@ const (
 	Stores    Kind = 'R' // To all W: the mesh's stores have changed.
 	GetEpoch  Kind = 'V' // C or W → all R: which epoch has this record? A store that lacks it responds as to a Fetch.
 	EpochOf   Kind = 'Y' // The response to a GetEpoch: a DirectHead whose only tip is that record.
-	GetBranch Kind = 'U' // From a bridge to all W: offer this tip's records that my History lacks as a branch.
+	GetBranch Kind = 'U' // From a bridge to all W: offer the records in my Gaps, or this tip's that my History lacks, as a branch.
 )
 
 // HasContent reports whether a second frame with a record's content follows.

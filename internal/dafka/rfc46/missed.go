@@ -2,7 +2,6 @@ package rfc46
 
 import (
 	"slices"
-	"sort"
 	"time"
 )
 
@@ -16,9 +15,6 @@ type missed struct {
 	steps []step // The last one is being fetched.
 	// branchEnd is one past the record that proved the miss.
 	branchEnd uint64
-	// releasedEnd bounds the records that may be skipped. The producer may be down with the later ones, which it has yet to store.
-	releasedEnd uint64
-	isPostponed bool // It has come to such a record. The next proof starts again.
 }
 
 // step is a range of one epoch's records.
@@ -27,12 +23,10 @@ type step struct {
 	Range
 	// isProbe is set if only the epoch's ID is known. Its last record tells the rest.
 	isProbe bool
-	// earlier has each store's last tip before a probe. If the probed record is lost, the branch may continue any of them.
-	earlier []Tip
 }
 
 // follows reports whether a message agrees with what the consumer has had. Otherwise it starts to fetch the missed records.
-func (c *Consumer) follows(now time.Time, f *trackedPartition, m *Message, from string) bool {
+func (c *Consumer) follows(now time.Time, f *trackedPartition, m *Message) bool {
 	for t := range m.tips() {
 		switch {
 		case len(f.history) == 0 && !f.skip.isPending() && t.Base < f.next && f.next <= t.Last+1: // The position came without epochs.
@@ -43,9 +37,7 @@ func (c *Consumer) follows(now time.Time, f *trackedPartition, m *Message, from 
 			c.moveTo(now, &f.cursor, t.Last+1)
 		default:
 			if f.missed == nil {
-				if x := c.beginMissed(f, t); !t.ID.isLeaderEpoch() && (m.Kind == Record || m.isFromProducer(from)) {
-					x.releasedEnd = m.Holding().Start
-				}
+				c.beginMissed(f, t)
 				f.plan(t)
 				c.beginStep(now, f)
 			}
@@ -85,7 +77,7 @@ func (c *Consumer) precedesSubscription(now time.Time, f *trackedPartition, age 
 }
 
 func (c *Consumer) beginMissed(f *trackedPartition, t Tip) *missed {
-	f.missed = &missed{cursor: newCursor(f.Partition), branchEnd: t.Last + 1, releasedEnd: t.Last + 1}
+	f.missed = &missed{cursor: newCursor(f.Partition), branchEnd: t.Last + 1}
 	if !slices.Contains(c.catchingUp, f) {
 		c.catchingUp = append(c.catchingUp, f)
 	}
@@ -112,21 +104,6 @@ func (x *missed) probe(id EpochID, last uint64) {
 
 func (x *missed) step() *step { return &x.steps[len(x.steps)-1] }
 
-// noteTips takes note of a store's tips during a probe.
-func (s *step) noteTips(tips []Tip) {
-	n := sort.Search(len(tips), func(i int) bool { return tips[i].Last >= s.From })
-	if s.isProbe && n > 0 && len(s.earlier) < maxStores && !slices.Contains(s.earlier, tips[n-1]) {
-		s.earlier = append(s.earlier, tips[n-1])
-	}
-}
-
-// limitGap shortens the gap that x is about to pass to the released records of its step, and returns its end.
-func (x *missed) limitGap() uint64 {
-	x.gap.end = max(x.next, min(x.gap.end, x.end, x.releasedEnd))
-	x.isPostponed = x.gap.end == x.next
-	return x.gap.end
-}
-
 // beginStep fetches the last step's records.
 func (c *Consumer) beginStep(now time.Time, f *trackedPartition) {
 	x, s := f.missed, f.missed.step()
@@ -139,7 +116,7 @@ func (c *Consumer) beginStep(now time.Time, f *trackedPartition) {
 // continueMissed begins the next step if the current one is over.
 func (c *Consumer) continueMissed(now time.Time, f *trackedPartition) {
 	x := f.missed
-	if x == nil || !x.isPostponed && x.fetchEnd != 0 && x.next < x.step().To {
+	if x == nil || x.fetchEnd != 0 && x.next < x.step().To {
 		return
 	}
 	s := *x.step()
@@ -148,14 +125,10 @@ func (c *Consumer) continueMissed(now time.Time, f *trackedPartition) {
 		return
 	}
 	if !s.isProbe {
+		f.keepMissed(s.Epoch, s.To)
 		f.history = f.ownHistory().Extend(s.Epoch, s.To)
 	}
 	x.steps = x.steps[:len(x.steps)-1]
-	for _, t := range s.earlier { // Once later records are delivered, a repair of the gap would hide these tips.
-		if !f.ownHistory().Has(t) && !f.history.Has(Tip{s.Epoch, s.From}) {
-			x.probe(t.ID, t.Last)
-		}
-	}
 	if len(x.steps) > 0 {
 		c.beginStep(now, f)
 		return
@@ -166,6 +139,11 @@ func (c *Consumer) continueMissed(now time.Time, f *trackedPartition) {
 	c.fetchDoubted(now, f)
 }
 
+// keepMissed adds the gaps that the fetch has skipped before a record.
+func (f *trackedPartition) keepMissed(e Epoch, sequence uint64) {
+	f.addGaps(f.ownHistory().gapsOf(Range{sequence, sequence}, e, true))
+}
+
 func (c *Consumer) endMissed(f *trackedPartition) {
 	if f.missed != nil {
 		c.stopFetch(&f.missed.cursor)
@@ -174,7 +152,7 @@ func (c *Consumer) endMissed(f *trackedPartition) {
 }
 
 // checkBranch handles a record that has an epoch, and reports whether it is left for f's own cursor.
-func (c *Consumer) checkBranch(now time.Time, f *trackedPartition, m *Message, content []byte, from string) bool {
+func (c *Consumer) checkBranch(now time.Time, f *trackedPartition, m *Message, content []byte) bool {
 	if c.takeMissed(now, f, m, content) {
 		return false
 	}
@@ -184,7 +162,7 @@ func (c *Consumer) checkBranch(now time.Time, f *trackedPartition, m *Message, c
 		}
 		return false
 	}
-	if c.follows(now, f, m, from) {
+	if c.follows(now, f, m) {
 		return true
 	}
 	c.takeMissed(now, f, m, content)
@@ -206,6 +184,7 @@ func (c *Consumer) takeMissed(now time.Time, f *trackedPartition, m *Message, co
 		c.beginStep(now, f)
 		return true
 	case f.history.endOf(m.Epoch.ID) <= m.Sequence: // Otherwise the partition's own cursor has gone back for it.
+		f.keepMissed(m.Epoch, m.Sequence)
 		c.deliver(f, m, content)
 	}
 	c.advance(now, &x.cursor)

@@ -48,12 +48,13 @@ type cursor struct {
 	nextCheck time.Time // Time of the next check.
 	heapIndex int       // Index in fetcher.heap.
 
-	gap  gap // What peers have said of the next record, if they lack it.
+	gap  gapWait // What peers have said of the next record, if they lack it.
 	skip skip
 
-	seek    *seek // Not nil while a consumer searches for its start.
-	bounded bool  // The records from end on are not wanted.
-	probing bool  // The last append failed, so one record is fetched at a time.
+	seek       *seek // Not nil while a consumer searches for its start.
+	bounded    bool  // The records from end on are not wanted.
+	isOptional bool  // Nothing waits for the records, so a fetch without a response is no Stall.
+	probing    bool  // The last append failed, so one record is fetched at a time.
 
 	wanted EpochID // If not 0, only this epoch's records are fetched.
 	tip    Tip     // The last record with an epoch that a writer has taken.
@@ -82,7 +83,7 @@ type fetcher struct {
 	// gapTimeout is the same for a record that was reported as missing, which a store that is down may have.
 	gapTimeout time.Duration
 	members    Members
-	// awaitsStores is set if the node cannot fill a gap later, so that it must not pass one while a store is down.
+	// awaitsStores is set if the node cannot put later records in order, so that it passes no gap while a store is down.
 	awaitsStores bool
 	ownStore     string // The node's own store, if any, which does not respond to it.
 	chunk        uint64

@@ -22,6 +22,7 @@ var (
 var (
 	ErrRolledBack  = errors.New("another node has later records, so the directory was rolled back")
 	ErrUnconfirmed = errors.New("the stores that respond cannot rule out that the directory was rolled back")
+	ErrSkipped     = errors.New("a bridge has skipped unacknowledged records")
 )
 
 // NoAcks is the MinAcks value for a producer that does not wait for any store. Such a producer keeps its newest
@@ -347,6 +348,15 @@ func (p *Producer) First() uint64 { return p.unacked.first }
 
 // Next returns the sequence number of the next record.
 func (p *Producer) Next() uint64 { return p.unacked.end() }
+
+// Moved returns the state with which a producer without a directory continues under a new address.
+func (p *Producer) Moved() *ProducerState {
+	s := &ProducerState{Members: p.members}
+	for sequence := p.First(); sequence < p.Next(); sequence++ {
+		s.Contents = append(s.Contents, p.unacked.at(sequence))
+	}
+	return s
+}
 
 // Unacked returns the number and size of the buffered records.
 func (p *Producer) Unacked() (records, bytes int) { return p.unacked.len(), p.unacked.bytes }

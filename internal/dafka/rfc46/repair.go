@@ -5,10 +5,14 @@ import "time"
 // A writer follows the end of each partition with one cursor, and fills the gaps behind it with another. It fetches only
 // gaps that some node's head has offered, so records that are lost everywhere cause no traffic.
 
-// noteOffer starts the repair of the gaps that another node can fill.
-func (w *Writer) noteOffer(now time.Time, p *writerPartition, theirs *Holding) {
-	w.undoSkip(now, &p.cursor, theirs)
-	if len(p.held.Gaps) > 0 && len(p.offered) < maxGaps {
+// noteOffer starts the repair of the gaps that the sender of a head can fill.
+func (w *Writer) noteOffer(now time.Time, p *writerPartition, head *Message) {
+	theirs := head.Holding()
+	switch w.undoSkip(now, &p.cursor, &theirs); {
+	case len(p.held.Gaps) == 0:
+	case w.opts.AppendsOnly:
+		w.requestCopies(p, head)
+	case len(p.offered) < maxGaps:
 		p.offered = p.offered.Union(p.held.Gaps.Within(theirs.Held()))
 		w.repairNext(now, p)
 	}

@@ -10,6 +10,9 @@ type skip struct {
 	Ranges
 	// epoch is that of the last skipped record, if it is known.
 	epoch EpochID
+	// Retention has deleted the records before expired, and deleted is the epoch of the last of those, if it is known.
+	expired uint64
+	deleted EpochID
 	// trustedUntil is set if all stores have answered, and is how long that holds for any branch.
 	trustedUntil time.Time
 	// repeatTo is the end of a skip that the cursor makes a second time, without a wait or a report.
@@ -26,6 +29,9 @@ func (f *fetcher) noteSkip(now time.Time, c *cursor) {
 		return
 	}
 	s, g := &c.skip, &c.gap
+	if g.isExpired {
+		s.expired, s.deleted = g.end, g.deleted
+	}
 	if s.Ranges = s.Union(Span(c.next, g.end)); s.isRepeated(g.end) {
 		return
 	}
@@ -41,7 +47,8 @@ func (f *fetcher) undoSkip(now time.Time, c *cursor, offer *Holding) {
 		return
 	}
 	if back := c.skip.Within(offer.Held()); len(back) > 0 {
-		c.next, c.skip = back[0].From, skip{Ranges: c.skip.Within(Span(0, back[0].From))}
+		c.next = back[0].From
+		c.skip = skip{Ranges: c.skip.Within(Span(0, c.next)), expired: min(c.skip.expired, c.next), deleted: c.skip.deleted}
 		f.moveTo(now, c, c.next)
 	}
 }
@@ -51,7 +58,7 @@ func (f *fetcher) undoSkip(now time.Time, c *cursor, offer *Holding) {
 func (f *fetcher) concludeSkip(now time.Time, c *cursor, e Epoch) bool {
 	s, before := &c.skip, e.IDAt(c.next-1)
 	if !f.awaitsStores || before == 0 || before.Is(s.epoch) || now.Before(s.trustedUntil) {
-		s.Ranges = nil
+		s.Ranges, s.expired = nil, 0
 		return true
 	}
 	c.markPublished(c.next)

@@ -31,7 +31,7 @@ type Split struct {
 	Tip EpochID
 	// IsPartial says that the branch may begin earlier, among records that one of the two stores lacks.
 	IsPartial bool
-	// Copy is the branch's name if the records are only in doubt. A store that can then keeps them in their partition too.
+	// Copy is the branch's name if the records are only for a bridge. A store that can then keeps them in their partition too.
 	Copy string
 }
 

@@ -19,7 +19,8 @@ type WriterOptions struct {
 	// Location is the store's [Member.Location] (default: Store), and Members is what it has saved of [Writer.Members].
 	Location string
 	Members  Members
-	// AppendsOnly says that the store cannot fill a gap later, so it passes none while another store is down.
+	// AppendsOnly says that the store cannot fill a gap later, so it passes none while another store is down. If the
+	// records in the gaps that it reports to [Writer.Stored] appear, it gets them as a branch.
 	AppendsOnly bool
 	// History returns the epochs that such a store has had, at least those that its Log has deleted. The writer does not modify
 	// the result, which is empty if they are not known.
@@ -64,6 +65,18 @@ type Run struct {
 
 // End returns one past the run's last sequence number.
 func (r *Run) End() uint64 { return r.First + uint64(len(r.Contents)) }
+
+// GapAfter returns the records before the run that a log lacks, given its end and its last epoch. Those that retention has deleted
+// are no gap.
+func (r *Run) GapAfter(end uint64, last EpochID) Ranges {
+	switch {
+	case r.First <= end, r.FollowsExpired && !r.Deleted.Contradicts(r.Epoch.IDAt(r.First-1)):
+		return nil
+	case last.Contradicts(r.Epoch.ID): // If the epoch begins before the end, the log has another branch there.
+		return Span(min(end, r.Epoch.Base), r.First)
+	}
+	return Span(end, r.First)
+}
 
 // WriterEffects holds the actions that a writer requests of its driver. Each list is ordered. The driver appends
 // the runs, syncs them if so configured, and then calls [Writer.Stored] for each.
@@ -194,6 +207,9 @@ func (w *Writer) add(p Partition) *writerPartition {
 // reader, the writer requests its heads.
 func (w *Writer) Subscribed(prefix []byte) {
 	w.resendForSubscriber(prefix)
+	if w.opts.AppendsOnly && string(prefix) == string(GetBranch) { // It may have missed the requests that its heads have caused.
+		w.sends = append(w.sends, Send{Message: Message{Kind: GetHeads, Address: w.self}})
+	}
 	if len(prefix) > 1 && len(prefix) <= 1+maxName && Kind(prefix[0]) == ConsumerHello {
 		w.sendHello(prefix[1:])
 	}
@@ -222,7 +238,7 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 	case Head:
 		w.head(now, m)
 	case GetBranch:
-		w.copyBranch(now, m)
+		w.copyForBridge(now, m)
 	case DirectRecord, DirectHead, End, EpochOf, StoreHello:
 		if string(m.Topic) != w.opts.Address {
 			return
@@ -323,7 +339,7 @@ func (w *Writer) head(now time.Time, m *Message) {
 	w.fetchIfMissing(now, &p.cursor)
 	w.awaitProducer(now, &p.cursor, m)
 	if m.Detail != nil {
-		w.noteOffer(now, p, new(m.Holding()))
+		w.noteOffer(now, p, m)
 		w.compare(now, p, m)
 	}
 }
@@ -353,7 +369,7 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 	if p.repair != nil {
 		w.noteHolding(now, p.repair, m, p.expired)
 	}
-	w.noteOffer(now, p, &h)
+	w.noteOffer(now, p, m)
 	w.compare(now, p, m)
 	w.resolveDoubts(p, m)
 }
@@ -518,9 +534,9 @@ func (w *Writer) Drain() WriterEffects {
 	for _, p := range w.pendingAcks {
 		p.ackPending = false
 		if p.held.End > 0 {
-			w.sends = append(w.sends, Send{Message: Message{
-				Kind: Ack, Topic: p.address, Subject: p.subject, Sequence: p.held.End - 1, Detail: p.held.detail(w.opts.Store, w.members),
-			}})
+			d := p.held.detail(w.opts.Store, w.members)
+			d.AppendsOnly = w.opts.AppendsOnly
+			w.sends = append(w.sends, Send{Message: Message{Kind: Ack, Topic: p.address, Subject: p.subject, Sequence: p.held.End - 1, Detail: d}})
 		}
 	}
 	for i := range w.runs {

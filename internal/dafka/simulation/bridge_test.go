@@ -19,19 +19,21 @@ type bridge struct {
 	writer  *rfc46.Writer
 	members rfc46.Members
 	logs    map[rfc46.Partition]emptyLog
-	inbox
+	skipped map[rfc46.Partition]rfc46.Ranges // It includes the gaps of retired partitions.
+	got     map[record]bool
 }
 
 // emptyLog is what remains of a Kafka partition.
 type emptyLog struct {
 	end     uint64
 	history rfc46.History
+	gaps    rfc46.Ranges
 }
 
 const bridgeID = "bridge"
 
 func (w *simulation) addBridge() {
-	w.bridge = &bridge{w: w, clock: w.newClock(), logs: map[rfc46.Partition]emptyLog{}, inbox: newInbox()}
+	w.bridge = &bridge{w: w, clock: w.newClock(), logs: map[rfc46.Partition]emptyLog{}, skipped: map[rfc46.Partition]rfc46.Ranges{}, got: map[record]bool{}}
 	w.bridge.start()
 }
 
@@ -74,11 +76,11 @@ func (b *bridge) turn() {
 	b.members = out.Members
 	for _, s := range out.Sends {
 		if s.Kind == rfc46.Ack {
-			s.Detail.Gaps = rfc46.Span(0, s.Sequence+1)
+			s.Detail.Gaps, s.Detail.AppendsOnly = rfc46.Span(0, s.Sequence+1), false
 		}
 	}
 	b.node.publish(out.Sends)
-	b.noteSkips(b.w, out.Skips)
+	b.w.events["skip"] += len(out.Skips)
 	for _, s := range out.Splits {
 		if b.w.events["retirement"]++; !b.w.rolledBack[s.Address] {
 			b.w.fatalf("the bridge retires %+v, which has one branch", s)
@@ -90,13 +92,17 @@ func (b *bridge) turn() {
 		for i, content := range run.Contents {
 			b.got[newRecord(run.Partition, run.First+uint64(i), content)] = true
 		}
-		b.logs[run.Partition] = emptyLog{run.End(), b.logs[run.Partition].history.Add(run.Epoch, run.End()-1)}
+		_, first := run.Origin()
+		l := b.logs[run.Partition]
+		gap := run.GapAfter(max(first, l.end), l.history.IDAt(l.end-1))
+		b.skipped[run.Partition] = b.skipped[run.Partition].Union(gap)
+		b.logs[run.Partition] = emptyLog{run.End(), l.history.Add(run.Epoch, run.End()-1), l.gaps.Union(gap)}
 		b.report(run.Partition)
 	}
 }
 
 func (b *bridge) report(p rfc46.Partition) {
-	b.writer.Stored(b.clock(), p, rfc46.Holding{End: b.logs[p].end, Tips: b.Holding(p).Tips})
+	b.writer.Stored(b.clock(), p, rfc46.Holding{End: b.logs[p].end, Gaps: b.logs[p].gaps, Tips: b.Holding(p).Tips})
 }
 
 // Holding implements [rfc46.Log].
@@ -117,7 +123,7 @@ func (b *bridge) EpochAt(p rfc46.Partition, sequence uint64) rfc46.Epoch {
 }
 
 func (b *bridge) check(r record) error {
-	if r.Partition != b.w.publisher.Partition && b.lacks(r) {
+	if r.Partition != b.w.publisher.Partition && !b.got[r] {
 		return fmt.Errorf("the bridge %s lacks %v, and has %+v", b.node.address, r, b.logs[r.Partition])
 	}
 	return nil

@@ -22,37 +22,15 @@ type consumer struct {
 	next         map[rfc46.Partition]uint64
 	skipped      map[rfc46.Partition]rfc46.Ranges
 	histories    map[rfc46.Partition]rfc46.History
+	gaps         map[rfc46.Partition]rfc46.Gaps
 	delivered    map[string]bool // After a rollback, a record may also come with another epoch, or in a branch.
-	inbox
-}
-
-// inbox has the records that have reached a consumer or the bridge.
-type inbox struct {
-	got map[record]bool
-	// destroyed are the records that it skipped while no store had a copy. A backup may bring them back too late.
-	destroyed map[record]bool
-}
-
-func newInbox() inbox { return inbox{map[record]bool{}, map[record]bool{}} }
-
-func (x inbox) lacks(r record) bool { return !x.got[r] && !x.destroyed[r] }
-
-func (x inbox) noteSkips(w *simulation, skips []rfc46.Skip) {
-	for _, s := range skips {
-		w.events["skip"]++
-		origin, _ := s.Origin()
-		for r := range w.storedBy {
-			if r.Partition == origin && s.From <= r.sequence && r.sequence < s.To && !w.hasIntactCopy(r) {
-				x.destroyed[r] = true
-			}
-		}
-	}
+	got          map[record]bool
 }
 
 func (w *simulation) addConsumer(reset rfc46.Reset, topic string) *consumer {
-	c := &consumer{w: w, clock: w.newClock(), reset: reset, topic: topic, subscribedAt: w.now, next: map[rfc46.Partition]uint64{}, inbox: newInbox()}
+	c := &consumer{w: w, clock: w.newClock(), reset: reset, topic: topic, subscribedAt: w.now, next: map[rfc46.Partition]uint64{}, got: map[record]bool{}}
 	c.histories, c.delivered = map[rfc46.Partition]rfc46.History{}, map[string]bool{}
-	c.skipped = map[rfc46.Partition]rfc46.Ranges{}
+	c.skipped, c.gaps = map[rfc46.Partition]rfc46.Ranges{}, map[rfc46.Partition]rfc46.Gaps{}
 	c.since = map[string]time.Time{topic: c.clock()}
 	w.consumers = append(w.consumers, c)
 	c.start()
@@ -67,7 +45,8 @@ func (c *consumer) start() {
 		histories[p] = h
 	}
 	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{
-		Address: address, Reset: c.reset, Positions: c.next, Histories: histories, Since: c.since, GapTimeout: gapTimeout, Chunk: 7, HeadRequestInterval: headInterval,
+		Address: address, Reset: c.reset, Positions: c.next, Histories: histories, Gaps: c.gaps, Since: c.since,
+		GapTimeout: gapTimeout, Chunk: 7, HeadRequestInterval: headInterval,
 	})
 	c.node = c.w.newNode("c", address, append(rfc46.ConsumerPrefixes(address), rfc46.TopicPrefixes(c.topic)...))
 	c.node.subscribed = func(prefix []byte) { c.machine.Subscribed(prefix); c.drain() }
@@ -112,7 +91,7 @@ func (c *consumer) drain() {
 		c.w.t.Logf("%s skips %v and delivers %v", c.node.address, out.Skips, out.Deliveries)
 	}
 	c.w.events["stall"] += len(out.Stalls)
-	c.noteSkips(c.w, out.Skips)
+	c.w.events["skip"] += len(out.Skips)
 	for _, s := range out.Skips {
 		c.skipped[s.Partition] = c.skipped[s.Partition].Union(rfc46.Span(s.From, s.To))
 	}
@@ -133,8 +112,26 @@ func (c *consumer) drain() {
 		}
 		c.got[r], c.delivered[key] = true, true
 		c.histories[d.Partition] = c.histories[d.Partition].Add(d.Epoch, d.Sequence)
-		c.advance(d.Partition, d.Sequence)
+		if !c.fillGap(&d) {
+			c.advance(d.Partition, d.Sequence)
+		}
 	}
+}
+
+// fillGap reports whether a record is late, and verifies that it was reported as skipped.
+func (c *consumer) fillGap(d *rfc46.Delivery) bool {
+	if d.Gaps != nil {
+		c.gaps[d.Partition] = *d.Gaps
+	}
+	at := rfc46.Span(d.Sequence, d.Sequence+1)
+	if _, ok := c.gaps[d.Partition].Find(d.Epoch.ID, at[0]); !ok {
+		return false
+	}
+	if c.w.events["late"]++; len(at.Without(c.skipped[d.Partition])) > 0 && !c.w.mayBeInDoubt(d.Address) {
+		c.w.fatalf("%v: %s gets %d late without a report", d.Partition, c.node.address, d.Sequence)
+	}
+	c.gaps[d.Partition], c.next[d.Partition] = c.gaps[d.Partition].Without(d.Epoch.ID, at[0]), max(c.next[d.Partition], d.Sequence+1)
+	return true
 }
 
 func (c *consumer) wants(r record) bool { return c.topic == "" || c.topic == r.Subject }
@@ -154,8 +151,8 @@ func (c *consumer) advance(p rfc46.Partition, sequence uint64) {
 
 // check returns an error if a record is due to the consumer but has not arrived.
 func (c *consumer) check(r record) error {
-	if isOld := c.reset != rfc46.Earliest && c.w.publishedAt[r.content].Before(c.subscribedAt); c.wants(r) && !isOld && c.lacks(r) {
-		return fmt.Errorf("%s with policy %d lacks %v, and is at %d", c.node.address, c.reset, r, c.machine.Positions()[r.Partition])
+	if isOld := c.reset != rfc46.Earliest && c.w.publishedAt[r.content].Before(c.subscribedAt); c.wants(r) && !isOld && !c.got[r] {
+		return fmt.Errorf("%s with policy %d lacks %v, and is at %d with gaps %v", c.node.address, c.reset, r, c.machine.Positions()[r.Partition], c.gaps[r.Partition])
 	}
 	return nil
 }

@@ -20,8 +20,15 @@ type record struct {
 
 // newRecord takes a record in a branch for the one in its origin.
 func newRecord(p rfc46.Partition, sequence uint64, content []byte) record {
-	origin, _ := p.Origin()
-	return record{origin, sequence, string(content)}
+	return record{rootOf(p), sequence, string(content)}
+}
+
+// rootOf returns the producer's partition. The copy of a gap in a branch is a branch of that branch.
+func rootOf(p rfc46.Partition) rfc46.Partition {
+	if origin, _ := p.Origin(); origin != p {
+		return rootOf(origin)
+	}
+	return p
 }
 
 // producer is a simulated producer, which is restarted after a crash.

@@ -354,10 +354,10 @@ func (w *simulation) checkNewConsumer() {
 
 // noteExpired verifies that a store takes only old records for deleted by retention.
 func (w *simulation) noteExpired(p rfc46.Partition, start uint64) {
-	p, first := p.Origin()
-	if start <= first {
+	if _, first := p.Origin(); start <= first {
 		return
 	}
+	p = rootOf(p)
 	w.expired[p] = max(w.expired[p], start)
 	for r := range w.published {
 		switch {

@@ -159,7 +159,9 @@ func (s *store) turn() bool {
 
 func (s *store) split(splits []rfc46.Split) {
 	for _, split := range splits {
-		if s.w.events[fmt.Sprint("split, lost at source: ", split.IsLostAtSource())]++; !s.w.mayBeInDoubt(split.Address) {
+		if b := s.w.bridge; b != nil && split.Copy != "" && len(rfc46.Ranges{split.Range}.Within(b.skipped[split.Partition])) > 0 {
+			s.w.events["copy of a gap"]++
+		} else if s.w.events[fmt.Sprint("split, lost at source: ", split.IsLostAtSource())]++; !s.w.mayBeInDoubt(split.Address) {
 			s.w.fatalf("%s splits %+v, which has one branch", s.id, split)
 		}
 	}
@@ -360,7 +362,7 @@ func (s *store) wants(r record) bool {
 // check returns an error unless the store claims a record and serves it, in its partition or in a branch of that.
 func (s *store) check(r record) (err error) {
 	for _, p := range s.logs.Partitions() {
-		if origin, _ := p.Origin(); origin == r.Partition {
+		if rootOf(p.Partition) == r.Partition {
 			found := false
 			_, err = s.records.Read(p.Partition, r.sequence, r.sequence+1, func(content []byte, _ int64, _ rfc46.Epoch) bool { found = string(content) == r.content; return true })
 			if found {

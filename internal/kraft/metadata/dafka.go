@@ -17,6 +17,8 @@ type DafkaHistory struct {
 	Serial int64 `json:"serial"`
 	// Epochs is the text of an rfc46.History.
 	Epochs string `json:"epochs"`
+	// Gaps is the text of the rfc46.Gaps that the partition has skipped.
+	Gaps string `json:"gaps,omitempty"`
 }
 
 func dafkaResource(topic model.TopicID) Resource { return Resource{ResourceDafkaTopic, topic.String()} }

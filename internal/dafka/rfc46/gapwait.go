@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// gap describes the records from a cursor's position on that its peers lack.
-type gap struct {
+// gapWait describes the records from a cursor's position on that its peers lack.
+type gapWait struct {
 	end        uint64    // The first record that some peer has, or 0 if no peer has reported a gap.
 	until      time.Time // The end of the wait for another source.
 	reportedAt time.Time // The time of the latest report.
@@ -22,7 +22,7 @@ type gap struct {
 	outruns int
 }
 
-func (g *gap) forget() { g.end, g.lackedBy, g.sources, g.unheard, g.outruns = 0, nil, nil, nil, 0 }
+func (g *gapWait) forget() { g.end, g.lackedBy, g.sources, g.unheard, g.outruns = 0, nil, nil, nil, 0 }
 
 // sourceOf names the sender of a head. Nodes that send no Detail cannot be told apart, and share a name.
 func sourceOf(head *Message) string {
@@ -168,7 +168,7 @@ func (f *fetcher) isPassable(c *cursor) bool {
 
 // reportStall names the stores that have not responded to repeated fetches.
 func (f *fetcher) reportStall(now time.Time, c *cursor) {
-	if c.tries < stallTries || now.Sub(f.stalledAt) < stallInterval {
+	if c.isOptional || c.tries < stallTries || now.Sub(f.stalledAt) < stallInterval {
 		return
 	}
 	if stores := f.awaited(c); len(stores) > 0 {

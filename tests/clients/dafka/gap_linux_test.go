@@ -1,0 +1,111 @@
+//go:build integration
+
+package dafka
+
+import (
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/dafka"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+// The record lostNumber gets a batch of its own between two others, so that damage takes only that record.
+const lostNumber = 2500
+
+var (
+	batchesAroundGap = []string{numbers(lostNumber-10, lostNumber), numbers(lostNumber, lostNumber+1), numbers(lostNumber+1, lostNumber+10)}
+	aroundGap, inGap = batchesAroundGap[0] + batchesAroundGap[2], batchesAroundGap[1]
+)
+
+func forBothKindsOfProducer(t *testing.T, test func(m *processMesh, flags ...string)) {
+	for kind, flags := range map[string][]string{"plain": nil, "durable": {"-o", "producer/dir=" + t.TempDir()}} {
+		t.Run(kind, func(t *testing.T) {
+			m := newProcessMesh(t, 1)
+			m.config.GapTimeout, m.flags = time.Second, append(m.flags, "-o", "consumer/gap_timeout=1s")
+			test(m, flags...)
+		})
+	}
+}
+
+// produceBatches starts a producer, and returns once the store has batchesAroundGap.
+func (m *processMesh) produceBatches(flags ...string) (producer *exec.Cmd, stderr *strings.Builder) {
+	producer = exec.CommandContext(m.Context(), node.Binary(m.T), slices.Concat([]string{"dafka", "produce", "t"}, flags, m.flags)...)
+	stderr = new(strings.Builder)
+	producer.Stderr = stderr
+	input, err := producer.StdinPipe()
+	must(m.T, err)
+	must(m.T, producer.Start())
+	var records uint64
+	for _, lines := range batchesAroundGap {
+		_, err := io.WriteString(input, lines)
+		must(m.T, err)
+		records += uint64(strings.Count(lines, "\n"))
+		m.awaitStatus(func(s *meshStatus, _ *dafka.PartitionInfo) bool { return s.Stores[0].Records == records })
+	}
+	must(m.T, input.Close())
+	return producer, stderr
+}
+
+func (m *processMesh) awaitExit(producer *exec.Cmd) {
+	m.Helper()
+	defer time.AfterFunc(waitTimeout, func() { _ = producer.Process.Kill() }).Stop()
+	must(m.T, producer.Wait())
+}
+
+func TestRecordsOfARestoredBackupArriveLate(t *testing.T) {
+	forBothKindsOfProducer(t, func(m *processMesh, flags ...string) {
+		store, backup := m.stores[0], filepath.Join(m.TempDir(), "backup")
+		producer, _ := m.produceBatches(flags...)
+		m.awaitExit(producer)
+		must(m.T, store.process.Stop(waitTimeout))
+		must(m.T, os.CopyFS(backup, os.DirFS(store.dataDir())))
+		store.start()
+		m.awaitStatus(func(s *meshStatus, _ *dafka.PartitionInfo) bool { return s.code == 0 })
+		store.damage(lostNumber)
+		store.start()
+		fromFile, fromCheckpoint, running := m.resumeFromFile(), m.resumeFromCheckpoint(), m.consumer("t")
+		fromFile(aroundGap)
+		fromCheckpoint(aroundGap)
+		b := newBridgedCluster(m.mesh)
+		b.awaitAtLeastInKafka(aroundGap)
+		b.deleteBefore(20)
+		b.failOver()
+
+		b.brokers.Kill(1, 2, 3) // Otherwise the consumers could get the record from the bridge's copy.
+		store.kill()
+		must(m.T, os.RemoveAll(store.dataDir()))
+		must(m.T, os.Rename(backup, store.dataDir()))
+		store.start()
+		fromFile(inGap)
+		fromCheckpoint(inGap)
+		m.expectAtLeast(running, aroundGap+inGap)
+		b.brokers.Launch(1, 2, 3)
+		b.brokers.AwaitHealthy(waitTimeout)
+		b.awaitAtLeastInKafka(inGap)
+	})
+}
+
+func TestBridgeAcknowledgesNoRecordThatItHasSkipped(t *testing.T) {
+	forBothKindsOfProducer(t, func(m *processMesh, flags ...string) {
+		producer, stderr := m.produceBatches(append(flags, "--min-acks", "2")...)
+		must(m.T, producer.Process.Signal(syscall.SIGSTOP))
+		m.stores[0].damage(lostNumber)
+		m.stores[0].start()
+		b := m.withBroker()
+		b.awaitAtLeastInKafka(aroundGap)
+		must(m.T, producer.Process.Signal(syscall.SIGCONT))
+		m.awaitExit(producer)
+		m.stores[0].kill()
+		if b.awaitAtLeastInKafka(inGap); !strings.Contains(stderr.String(), "a bridge has skipped") {
+			m.Errorf("the producer reports %q", stderr)
+		}
+	})
+}
