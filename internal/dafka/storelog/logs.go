@@ -171,7 +171,7 @@ func (l *Logs) reopen(e *entry, r *datadir.Recovery) error {
 	}
 	switch {
 	case e.first != model.NoOffset:
-		err = dropMisplacedBatch(log)
+		err = dropMisplacedBatches(log)
 	case l.opts.Age == 0 && l.opts.Bytes == 0 && l.opts.DiskPercent == 0:
 		e.first = log.Start() // Without retention, the store must have missed the earlier records.
 	default:
@@ -194,29 +194,6 @@ func (l *Logs) reopen(e *entry, r *datadir.Recovery) error {
 	log.Idle()
 	log.Idle() // Idle keeps files open that were used since the previous call, so call it twice.
 	return err
-}
-
-// dropMisplacedBatch sets the last batch aside if a gap precedes it. The log was written without gaps, so that batch's
-// base offset, which no checksum covers, is damaged.
-func dropMisplacedBatch(log *commitlog.Log) error {
-	if at, ok := log.UnconfirmedFrom(); ok {
-		return log.Truncate(at, commitlog.ReasonUnreachable)
-	}
-	for _, d := range log.Damaged() { // Damaged bytes explain a gap only if they can have had that many records.
-		if bytes := d.End - d.Position; d.Segment == log.ActiveBase() && bytes > 0 && int64(d.To-d.From) > bytes && isLastBatch(log, d.To) {
-			return log.Truncate(d.From, commitlog.ReasonUnreachable)
-		}
-	}
-	return nil
-}
-
-func isLastBatch(log *commitlog.Log, base model.Offset) bool {
-	v, err := log.ReadVerified(base, log.End(), 1, true)
-	if err != nil {
-		return false
-	}
-	defer v.Close()
-	return base < log.End() && v.End() == log.End()
 }
 
 // openExisting opens a log, and forgets any loss, which matters only for leader elections.

@@ -3,7 +3,6 @@ package storelog
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
@@ -15,12 +14,6 @@ import (
 
 // readBytes limits one read of a log, so that requests take turns.
 const readBytes = 512 << 10
-
-var errBaseOffset = errors.New("the batch's base offset is damaged")
-
-// baseSequenceAt returns the base sequence of a store's batch, which repeats its base offset. The checksum does not cover that
-// offset, and next to a gap no other batch shows that it is wrong.
-func baseSequenceAt(base model.Offset) int32 { return int32(base & math.MaxInt32) }
 
 // Reader reads verified records. What it finds damaged or missing becomes a gap in the partition's holding. It is not
 // safe for concurrent use.
@@ -119,7 +112,7 @@ func (r *Reader) load(x *piece, from model.Offset, maxBytes int) (resumes model.
 			return b.BaseOffset(), nil
 		case b.Count() == 0: // It has replaced damaged records.
 			return b.End(), nil
-		case b.BaseSequence() != record.NoSequence && b.BaseSequence() != baseSequenceAt(b.BaseOffset()):
+		case isMisplaced(b):
 			if len(r.batches) == 0 {
 				err = errBaseOffset
 			}

@@ -246,13 +246,15 @@ func TestSplitAfterADeletedSegment(t *testing.T) {
 }
 
 func TestDamagedBaseOffsetAfterDamageDoesNotRenumberRecords(t *testing.T) {
-	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
-	h.append(run(p, 0, 10), run(p, 10, 10))
-	size := h.find(p).Bytes()
-	h.append(run(p, 20, 10))
-	h.flip("a-0", size-1)
-	h.flip("a-0", size+5)
-	h.reopenOn(h.mem.KillClone()).expect(p, 0, 0, 10)
+	for _, at := range []int64{5, 6, 7} {
+		h, p := newHarness(t, Options{Sync: true}), part("a", "P")
+		h.append(run(p, 0, 10), run(p, 10, 10))
+		size := h.find(p).Bytes()
+		h.append(run(p, 20, 10))
+		h.flip("a-0", size-1)
+		h.flip("a-0", size+at)
+		h.reopenOn(h.mem.KillClone()).expect(p, 0, 0, 10)
+	}
 }
 
 // The wrong offset is within the range of the damaged batches around it.
