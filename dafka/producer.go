@@ -72,7 +72,7 @@ type Producer struct {
 // NewProducer joins a mesh. No other node has to be running yet. The producer gets a new address, and therefore a
 // new partition whose records start at 0. With producer/dir it is durable: it resumes its previous identity and
 // publishes unacknowledged records again. A copy of that directory gets a new address. So does, while it runs, a producer
-// whose directory may have been rolled back, or whose records a bridge has skipped: its unacknowledged records are then
+// whose directory may have been rolled back, or whose records a store has skipped: its unacknowledged records are then
 // numbered again from 0.
 func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 	if topic == "" || rfc46.CheckName(topic) != nil {

@@ -63,31 +63,23 @@ func (p *Producer) isContradicted(ack *Message) bool {
 	return false
 }
 
-// checkPassed reports whether a store has had the buffered records that it will not fetch again. A bridge may have skipped them,
-// and those that a store has deleted may have been other ones.
+// checkPassed reports whether a store has had the buffered records that it will not fetch again. A bridge may have skipped them.
+// That a store counts them as deleted proves nothing, because retention also passes gaps.
 func (p *Producer) checkPassed(a *storeAck, d *Detail) bool {
 	_, isInGap := d.Gaps.around(p.First())
-	switch own := p.epochAt(d.Start - 1).ID; {
-	case isInGap && d.AppendsOnly && p.opts.MinAcks != NoAcks:
-		p.noteStuck(a, ErrSkipped)
-	case d.Start <= max(p.First(), a.end) || own == 0 || own.Is(d.Deleted):
+	isDeleted, isSkipped := d.Start > max(p.First(), a.end), isInGap && d.AppendsOnly
+	switch {
+	case isDeleted && d.Deleted.Contradicts(p.epochAt(d.Start-1).ID):
+		p.abandoned = ErrRolledBack
+	case p.opts.MinAcks == NoAcks || !isDeleted && !isSkipped:
 		a.stuckSince = time.Time{}
 		return true
-	case d.Deleted != 0:
-		p.abandoned = ErrRolledBack
-	default:
-		p.noteStuck(a, ErrUnconfirmed)
+	case a.stuckSince.IsZero(): // Other stores may yet acknowledge them.
+		a.stuckSince = p.now
+	case p.now.Sub(a.stuckSince) >= p.opts.ConfirmTimeout:
+		p.abandoned = ErrSkipped
 	}
 	return false
-}
-
-// noteStuck abandons the partition unless other stores soon acknowledge the records that one will never take.
-func (p *Producer) noteStuck(a *storeAck, reason error) {
-	if a.stuckSince.IsZero() {
-		a.stuckSince = p.now
-	} else if p.now.Sub(a.stuckSince) >= p.opts.ConfirmTimeout {
-		p.abandoned = reason
-	}
 }
 
 func (p *Producer) ackOf(store string) *storeAck {

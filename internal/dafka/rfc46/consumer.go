@@ -105,7 +105,7 @@ type Consumer struct {
 	all           []*trackedPartition // All partitions, in order of discovery.
 	known         map[Partition]*trackedPartition
 	last          *trackedPartition   // Partition of the last message.
-	catchingUp    []*trackedPartition // The partitions that may be fetching missed records.
+	catchingUp    []*trackedPartition // The partitions that may be fetching missed or late records.
 	headRequestAt time.Time           // Time of the next head request, or zero.
 	// overLimit counts messages dropped because of MaxPartitions.
 	overLimit uint64
@@ -410,9 +410,11 @@ func (c *Consumer) Tick(now time.Time) {
 		}
 	})
 	for _, f := range c.catchingUp {
-		c.continueMissed(now, f)
+		if c.continueMissed(now, f); f.late != nil {
+			c.continueLate(now, f)
+		}
 	}
-	c.catchingUp = slices.DeleteFunc(c.catchingUp, func(f *trackedPartition) bool { return f.missed == nil })
+	c.catchingUp = slices.DeleteFunc(c.catchingUp, func(f *trackedPartition) bool { return f.missed == nil && (f.late == nil || f.late.fetchEnd == 0) })
 	if c.headRequestAt.IsZero() || now.Before(c.headRequestAt) {
 		return
 	}

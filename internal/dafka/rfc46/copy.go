@@ -42,7 +42,7 @@ func (w *Writer) copyGaps(now time.Time, p *writerPartition, bridge *Detail) {
 	held := h.Held()
 	for _, r := range held.Within(bridge.Gaps) {
 		t := Tip{w.opts.Log.EpochAt(p.Partition, r.To-1), r.To - 1}
-		if w.hasCopy(p.Partition, t, t.ID.BranchName()+wholeCopySuffix(bridge.Store), r.From) {
+		if p.isFetchingFrom(r.To, bridge.Gaps) || w.hasCopy(p.Partition, t, t.ID.BranchName()+wholeCopySuffix(bridge.Store), r.From) {
 			continue
 		}
 		s := Split{Partition: p.Partition, Range: r, Tip: t.ID, Copy: t.ID.BranchName()}
@@ -63,6 +63,15 @@ func (w *Writer) copyGaps(now time.Time, p *writerPartition, bridge *Detail) {
 // record's epoch, which must not cause a longer copy.
 func wholeCopySuffix(bridge string) string {
 	return fmt.Sprintf("-%08X", crc32.ChecksumIEEE([]byte(bridge)))
+}
+
+// isFetchingFrom reports whether the rest of a gap is arriving. A copy of the first part would be repeated in that of the whole.
+func (p *writerPartition) isFetchingFrom(sequence uint64, gaps Ranges) bool {
+	_, isInGap := gaps.around(sequence)
+	return isInGap && slices.ContainsFunc([]*cursor{&p.cursor, p.repair}, func(c *cursor) bool {
+		isDue := c == p.repair || sequence >= p.held.End
+		return c != nil && isDue && c.fetchEnd != 0 && c.tries == 1
+	})
 }
 
 // copyBranch copies the last range of a tip's branch that has no copy yet.

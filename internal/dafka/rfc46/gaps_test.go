@@ -80,3 +80,26 @@ func TestProducerLeavesOnlyAGapThatStaysUnacknowledged(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletionIsNoAcknowledgement(t *testing.T) {
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", Resume: &ProducerState{Contents: make([][]byte, 3)}})
+	for at := time.Duration(0); at < time.Minute; at += time.Second {
+		p.Handle(after(at), &Message{Kind: Ack, Topic: []byte("P"), Subject: []byte("t"), Sequence: 2, Detail: &Detail{Store: "A", Start: 2}}, "A")
+	}
+	if !errors.Is(p.Abandoned(), ErrSkipped) || p.First() > 0 {
+		t.Errorf("%v, and releases %d", p.Abandoned(), p.First())
+	}
+}
+
+func TestUnansweredOfferDoesNotHoldUpTheNext(t *testing.T) {
+	p := Partition{"t", "P"}
+	c := NewConsumer(ConsumerOptions{Address: "C", Positions: map[Partition]uint64{p: 9}, Gaps: map[Partition]Gaps{p: {{Range: Range{2, 3}}, {Range: Range{5, 6}}}}})
+	c.Subscribe(startTime, "t")
+	c.Handle(startTime, record(DirectHead, "C", "P", "t", 8), nil, "R")
+	for at := time.Duration(0); at < 5*time.Second; at += time.Second {
+		c.Tick(after(at))
+	}
+	if sends := c.Drain().Sends; !slices.ContainsFunc(sends, func(s Send) bool { return s.Kind == Fetch && s.Sequence == 5 }) {
+		t.Errorf("sends %v", sends)
+	}
+}

@@ -83,7 +83,7 @@ func (f *fetcher) noteHolding(now time.Time, c *cursor, head *Message, expired u
 		g.end, g.until, g.isExpired = first, until, false
 	}
 	g.end, g.until, g.reportedAt = min(g.end, first), earlier(g.until, until), now
-	if h.Start == g.end && expired >= g.end {
+	if d := head.Detail; d != nil && (d.Unstored || d.Store != "" && h.Start == g.end && expired >= g.end) {
 		g.deleted = cmp.Or(h.Deleted, g.deleted)
 	}
 	if head.Detail != nil { // Other stores report the records that they have missed as deleted.

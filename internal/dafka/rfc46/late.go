@@ -28,11 +28,11 @@ func (f *trackedPartition) addGaps(more Gaps) {
 	}
 }
 
-// keepSkipped adds the gaps of a skip that ends at a record of an epoch, except for what retention has deleted.
+// keepSkipped adds the gaps of a skip that ends at a record of an epoch, except for what retention has deleted of that branch.
 func (f *trackedPartition) keepSkipped(s skip, e Epoch) {
 	gaps := f.ownHistory().gapsOf(Range{s.Ranges[0].From, f.next}, e, !f.since.IsZero())
 	for i := range gaps {
-		if g := &gaps[i]; s.deleted.Is(e.ID) || !s.deleted.Contradicts(g.Epoch) {
+		if g := &gaps[i]; g.Epoch == 0 || s.deleted.Is(g.Epoch) || s.deleted.Is(e.ID) {
 			g.From = max(g.From, s.expired)
 		}
 	}
@@ -107,11 +107,16 @@ func (l *late) add(o offer) {
 
 // continueLate fetches the next offer, unless a fetch is in flight. A later head repeats an offer whose fetch has failed.
 func (c *Consumer) continueLate(now time.Time, f *trackedPartition) {
-	for l := f.late; l.fetchEnd == 0 && len(l.offers) > 0; l.offers = l.offers[1:] {
+	l := f.late
+	if l.tries >= stallTries && len(l.offers) > 0 { // A store that has gone must not hold up the other offers.
+		c.stopFetch(&l.cursor)
+	}
+	for ; l.fetchEnd == 0 && len(l.offers) > 0; l.offers = l.offers[1:] {
 		o := l.offers[0]
 		if g, ok := f.gaps.Find(o.epoch, o.Range); ok {
 			l.next, l.end, l.wanted = max(o.From, g.From), min(o.To, g.To), o.epoch
 			c.fetch(now, &l.cursor)
+			c.noteCatchingUp(f)
 		}
 	}
 }

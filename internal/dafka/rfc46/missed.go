@@ -78,10 +78,14 @@ func (c *Consumer) precedesSubscription(now time.Time, f *trackedPartition, age 
 
 func (c *Consumer) beginMissed(f *trackedPartition, t Tip) *missed {
 	f.missed = &missed{cursor: newCursor(f.Partition), branchEnd: t.Last + 1}
+	c.noteCatchingUp(f)
+	return f.missed
+}
+
+func (c *Consumer) noteCatchingUp(f *trackedPartition) {
 	if !slices.Contains(c.catchingUp, f) {
 		c.catchingUp = append(c.catchingUp, f)
 	}
-	return f.missed
 }
 
 // plan adds the steps that fetch a tip's branch, as far back as the tip tells.

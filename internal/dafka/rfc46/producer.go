@@ -22,7 +22,7 @@ var (
 var (
 	ErrRolledBack  = errors.New("another node has later records, so the directory was rolled back")
 	ErrUnconfirmed = errors.New("the stores that respond cannot rule out that the directory was rolled back")
-	ErrSkipped     = errors.New("a bridge has skipped unacknowledged records")
+	ErrSkipped     = errors.New("a store has skipped or deleted unacknowledged records")
 )
 
 // NoAcks is the MinAcks value for a producer that does not wait for any store. Such a producer keeps its newest

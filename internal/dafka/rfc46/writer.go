@@ -163,6 +163,7 @@ type writerPartition struct {
 	appending  bool    // Records are in runs whose outcome is not known yet.
 	expired    uint64  // The records before this one have expired on some node.
 	deleted    EpochID // The epoch of the last of them.
+	released   uint64  // The producer has released the records before this one.
 	seen       int     // Writer.rounds at the last message.
 	ackPending bool    // The partition is in Writer.pendingAcks.
 	run        int     // The index of the partition's open run in Writer.runs, or -1.
@@ -288,7 +289,7 @@ func (w *Writer) record(now time.Time, p *writerPartition, m *Message, content [
 func (w *Writer) addToRun(p *writerPartition, sequence uint64, content []byte, arrived time.Time, e Epoch) {
 	if p.run < 0 || w.runs[p.run].End() != sequence || !w.runs[p.run].Time.Equal(arrived) || w.runs[p.run].Epoch != e {
 		p.run, p.appending = len(w.runs), true
-		r := Run{Partition: p.Partition, First: sequence, FollowsExpired: sequence <= p.expired, Time: arrived, Epoch: e}
+		r := Run{Partition: p.Partition, First: sequence, FollowsExpired: w.followsDeleted(p, sequence, e), Time: arrived, Epoch: e}
 		if sequence == p.expired {
 			r.Deleted = p.deleted
 		}
@@ -298,6 +299,18 @@ func (w *Writer) addToRun(p *writerPartition, sequence uint64, content []byte, a
 	r.Contents = append(r.Contents, content)
 	w.records++
 	w.bytes += len(content)
+}
+
+// followsDeleted reports whether the records before one were deleted on purpose.
+func (w *Writer) followsDeleted(p *writerPartition, sequence uint64, e Epoch) bool {
+	switch before := e.IDAt(sequence - 1); {
+	case !w.opts.AppendsOnly:
+	case len(w.members) == 1 && sequence <= p.released:
+		return true // The mesh has never had another store, so the bridge has had the records itself, in a topic that was deleted.
+	case sequence < p.expired && before != 0: // The store that has deleted the most may have had another branch.
+		return before.Is(p.skip.deleted) || before.Is(p.deleted)
+	}
+	return sequence <= p.expired
 }
 
 // open adds a run, reusing the memory of an earlier one.
@@ -358,6 +371,8 @@ func (w *Writer) directHead(now time.Time, m *Message, from string) {
 	}
 	if isStore {
 		p.otherStoreEnd = max(p.otherStoreEnd, h.End)
+	} else {
+		p.released = h.Start
 	}
 	// Without a Detail, a store's deleted records cannot be told from those that it has missed.
 	if d := m.Detail; d != nil && (isStore || w.hasExpired(d.ReleasedAge)) && (h.Start > p.expired || h.Start == p.expired && h.Deleted != 0) {

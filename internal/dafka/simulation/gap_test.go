@@ -128,3 +128,30 @@ func (w *simulation) expectLate(c *consumer, bringBack func()) {
 		w.fatalf("%d late records and %d copies, and then %v", late, copies, w.events)
 	}
 }
+
+// One store has deleted another branch at the numbers of the gap, and beyond them.
+func TestRetentionOfAnotherBranchKeepsAGap(t *testing.T) {
+	w, p, c := newScenario(t, shortRetention, 0)
+	short, archive, snapshot := w.stores[0], w.stores[1], p.disk.KillClone()
+	w.confirmsNothing = true
+	archive.stop()
+	c.stop()
+	w.setBridge(false)
+	w.rebootOften(p, 80)
+	w.runQuietly(2 * shortRetention)
+	short.stop()
+
+	p.crash()
+	archive.start()
+	p.disk, p.isRolledBack = snapshot, true
+	w.rebootOften(p, 40)
+	p.crash()
+	backup := archive.disk.clone()
+	archive.deleteSegment(1)
+	short.start()
+	w.expectLate(c, func() {
+		archive.stop()
+		archive.disk = backup
+		archive.start()
+	})
+}

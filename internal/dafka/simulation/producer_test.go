@@ -98,7 +98,10 @@ func (p *producer) join(state *rfc46.ProducerState, err error) {
 }
 
 func (p *producer) resume(state *rfc46.ProducerState) {
-	if p.Address = p.outbox.Address(); p.w.confirmsNothing {
+	if p.disk != nil {
+		p.Address = p.outbox.Address()
+	}
+	if p.w.confirmsNothing {
 		state.Confirmation = rfc46.Confirmation{}
 	}
 	if p.isRolledBack {
@@ -118,9 +121,6 @@ func (p *producer) buffer(r record) {
 func (p *producer) checkReleased() {
 	for ; len(p.unacked) > 0 && p.unacked[0].sequence < p.machine.First(); p.unacked = p.unacked[1:] {
 		r, need := p.unacked[0], p.w.minAcks
-		if p.w.deleted[r] {
-			continue
-		}
 		if p.w.events["release"]++; len(p.w.storedBy[r]) < need {
 			p.w.fatalf("%v was acknowledged, but only %v have stored it", r, p.w.storedBy[r])
 		}
@@ -232,7 +232,11 @@ func (p *producer) restartIfDone() {
 	case reason != nil:
 		p.w.events[reason.Error()]++
 		p.w.kill(p.node)
-		p.join(p.outbox.Move(p.machine))
+		if p.disk == nil {
+			p.join(p.machine.Moved(), nil)
+		} else {
+			p.join(p.outbox.Move(p.machine))
+		}
 	case p.machine.Done():
 		p.exit()
 		p.start()

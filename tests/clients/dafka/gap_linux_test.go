@@ -104,8 +104,20 @@ func TestBridgeAcknowledgesNoRecordThatItHasSkipped(t *testing.T) {
 		must(m.T, producer.Process.Signal(syscall.SIGCONT))
 		m.awaitExit(producer)
 		m.stores[0].kill()
-		if b.awaitAtLeastInKafka(inGap); !strings.Contains(stderr.String(), "a bridge has skipped") {
+		if b.awaitAtLeastInKafka(inGap); !strings.Contains(stderr.String(), "has skipped") {
 			m.Errorf("the producer reports %q", stderr)
 		}
 	})
+}
+
+func TestRecordsOfADeletedTopicAreNoGap(t *testing.T) {
+	m, durable := newProcessMesh(t, 0), "producer/dir="+t.TempDir()
+	m.config.GapTimeout = time.Second
+	b := m.withBroker()
+	m.run(numbers(0, 10), "produce", "t", "-o", durable)
+	_, err := b.admin.DeleteTopic(testContext(t), "t")
+	must(t, err)
+	m.run(numbers(10, 20), "produce", "t", "-o", durable)
+	m.awaitNothingLost(1, 10)
+	m.expectFromBeginning(numbers(10, 20), "-o", "consumer/gap_timeout=0")
 }
