@@ -68,10 +68,7 @@ func wholeCopySuffix(bridge string) string {
 // isFetchingFrom reports whether the rest of a gap is arriving. A copy of the first part would be repeated in that of the whole.
 func (p *writerPartition) isFetchingFrom(sequence uint64, gaps Ranges) bool {
 	_, isInGap := gaps.around(sequence)
-	return isInGap && slices.ContainsFunc([]*cursor{&p.cursor, p.repair}, func(c *cursor) bool {
-		isDue := c == p.repair || sequence >= p.held.End
-		return c != nil && isDue && c.fetchEnd != 0 && c.tries == 1
-	})
+	return isInGap && (p.repair != nil && p.repair.isOnFirstTry() || sequence >= p.held.End && p.isOnFirstTry())
 }
 
 // copyBranch copies the last range of a tip's branch that has no copy yet.

@@ -70,6 +70,9 @@ func (c *cursor) is(subject, address []byte) bool {
 	return string(address) == c.Address && string(subject) == c.Subject
 }
 
+// isOnFirstTry reports whether c has a fetch in flight that is new or making progress.
+func (c *cursor) isOnFirstTry() bool { return c.fetchEnd != 0 && c.tries == 1 }
+
 // markPublished records that the given sequence number has been published.
 func (c *cursor) markPublished(sequence uint64) { c.end = max(c.end, sequence+1) }
 
