@@ -28,6 +28,11 @@ func brokerRows() []row {
 		retentionRows(), logRows(),
 		transactionRows(),
 	)
+	for _, r := range topicRows() {
+		if parent, ok := r.brokerDefault(); ok {
+			rows = append(rows, parent)
+		}
+	}
 	listed := strings.Fields(describeOrder)
 	rank := make(map[string]int, len(listed))
 	for i, name := range listed {

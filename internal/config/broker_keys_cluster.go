@@ -134,10 +134,6 @@ func topicLifecycleRows() []row {
 			"How long a deleted topic is kept, so that 'barnabas topic undelete' can bring it back. 0 erases it at once, as Kafka does. A change applies to later deletions.",
 		},
 		{
-			"deletion.protection", Boolean, "false", nil, ours, works,
-			"Makes the controller reject the deletion of topics that do not override this setting.",
-		},
-		{
 			"num.partitions", Int, "1", atLeast(1), readOnly, works,
 			"Default number of partitions of new topics.",
 		},

@@ -24,10 +24,6 @@ func remoteStorageRows() []row {
 			"Age at which a closed segment is uploaded; see the topic setting remote.copy.lag.ms.",
 		},
 		{
-			"log.remote.upload.interval.ms", Long, "3600000", positiveOrOff, ours, works,
-			"Time after which the active segment of a tiered partition is rolled and uploaded; see the topic setting remote.upload.interval.ms.",
-		},
-		{
 			"remote.fetch.max.wait.ms", Int, "500", atLeast(1), 0, works,
 			"How long a fetch that has no other records waits for remote storage.",
 		},

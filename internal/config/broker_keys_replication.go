@@ -28,10 +28,6 @@ func replicationRows() []row {
 			"Interval between checks for partitions that are not led by their preferred replica.",
 		},
 		{
-			"leader.preferred.racks", List, "", nil, ours, works,
-			"Racks in which partitions should have their leaders, unless a topic overrides it. Empty means any rack.",
-		},
-		{
 			"leader.replication.throttled.rate", Long, "9223372036854775807", atLeast(0), internal, works,
 			"Limit in bytes per second on the total that a leader sends to out-of-sync followers, for the partitions in leader.replication.throttled.replicas.",
 		},
@@ -98,14 +94,6 @@ func replicationRows() []row {
 		{
 			"replica.socket.timeout.ms", Int, "30000", nil, readOnly, works,
 			"Timeout of a follower's fetch request.",
-		},
-		{
-			"acks.one.as.all", Boolean, "false", nil, ours, works,
-			"Whether a produce request with acks=1 is treated as acks=all, including min.insync.replicas, so that a failover loses none of its records. It does not affect acks=0.",
-		},
-		{
-			"replication.mode", String, "isr", oneOf("isr", "chain"), ours, works,
-			"How followers replicate: all from the leader (isr), or each from its predecessor (chain), so that the leader sends each record once for any replication factor.",
 		},
 		{
 			"replication.quota.window.num", Int, "11", atLeast(1), readOnly, later,

@@ -75,10 +75,6 @@ func retentionRows() []row {
 			"log.retention.ms", Long, null, nil, 0, works,
 			"Retention time of a segment; takes precedence over minutes and hours, and -1 means no limit.",
 		},
-		{
-			"log.retention.topic.bytes", Long, "-1", atLeast(-1), ours, works,
-			"Maximum total size of all partitions of a topic; see the topic setting retention.topic.bytes.",
-		},
 	}
 }
 
@@ -104,10 +100,6 @@ func logRows() []row {
 		{
 			"cordoned.log.dirs", List, "", distinct(), perBroker, works,
 			"Log directories that get no new partitions; * means all.",
-		},
-		{
-			"durability", String, "fsync", oneOf("fsync", "os"), readOnly | ours, works,
-			"When writes with acks=all are acknowledged: after fsync (fsync), or once they are in the page cache (os).",
 		},
 		{
 			"log.dir", List, "/tmp/kafka-logs", distinct(), readOnly, works,

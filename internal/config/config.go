@@ -139,7 +139,7 @@ type row struct {
 	doc    string
 }
 
-type flags uint8
+type flags uint16
 
 const (
 	readOnly  flags = 1 << iota // without this or perBroker, a setting can be changed cluster-wide
@@ -149,6 +149,11 @@ const (
 	deletes // This flag and the next two give the setting its Risk.
 	weakens
 	locksOut
+	// inherited gives a topic setting of ours a broker setting of the same name, which supplies its default. The flag
+	// readOnly then applies to that broker setting.
+	inherited
+	// inheritedFromLog is like inherited, but the broker setting has the prefix "log.", as Kafka's settings for logs do.
+	inheritedFromLog
 )
 
 // null marks a setting without a default. No file can hold this text, so it never equals a real value.
@@ -179,13 +184,23 @@ func (t *table) lookup(name string) (Key, bool) {
 var (
 	topicTable = sync.OnceValue(func() *table {
 		t := newTable(topicRows())
-		for name, synonyms := range topicSynonyms() {
+		for name, synonyms := range kafkaSynonyms() {
 			t.keys[t.byName[name]].Synonyms = synonyms
 		}
 		for i := range t.keys {
 			t.keys[i].Update = ClusterWide
 		}
 		return t
+	})
+	// topicParseOrder has Kafka's topic configs in the order in which it parses them, and then ours.
+	topicParseOrder = sync.OnceValue(func() []string {
+		order := kafkaParseOrder()
+		for _, k := range topicTable().keys {
+			if k.Ours {
+				order = append(order, k.Name)
+			}
+		}
+		return order
 	})
 	groupTable = sync.OnceValue(func() *table {
 		t := newTable(groupRows())
@@ -215,6 +230,9 @@ func (r row) key() Key {
 	if k.HasDefault {
 		k.Default = r.value
 	}
+	if parent, ok := r.brokerDefault(); ok {
+		k.Synonyms = []Synonym{{parent.name, 1}}
+	}
 	switch {
 	case r.flags&readOnly != 0:
 		k.Update = ReadOnly
@@ -222,4 +240,15 @@ func (r row) key() Key {
 		k.Update = PerBroker
 	}
 	return k
+}
+
+// brokerDefault derives the row of the broker setting that an inherited topic setting takes its default from.
+func (r row) brokerDefault() (parent row, ok bool) {
+	parent = r
+	parent.flags &^= inherited | inheritedFromLog
+	parent.doc = "Default of the topic setting " + r.name + ". " + r.doc
+	if r.flags&inheritedFromLog != 0 {
+		parent.name = "log." + r.name
+	}
+	return parent, parent.flags != r.flags
 }

@@ -207,8 +207,7 @@ func TestKeyTables(t *testing.T) {
 			}
 		}
 	}
-	order := topicParseOrder()
-	slices.Sort(order)
+	order := slices.Sorted(slices.Values(topicParseOrder()))
 	var names []string
 	for _, k := range TopicKeys() {
 		names = append(names, k.Name)

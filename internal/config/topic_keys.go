@@ -1,7 +1,7 @@
 package config
 
 // topicRows holds the topic configs of Kafka 4.4.0 in the order of its DescribeConfigs response, then those that it shows
-// only when they are set, then ours.
+// only when they are set, then ours. A setting of ours needs only its row: see [inherited].
 func topicRows() []row {
 	return []row{
 		{
@@ -157,7 +157,7 @@ func topicRows() []row {
 			"Segment size below the public minimum; for Kafka's own tests.",
 		},
 		{
-			"durability", String, "fsync", oneOf("fsync", "os"), ours | weakens, works,
+			"durability", String, "fsync", oneOf("fsync", "os"), ours | weakens | inherited | readOnly, works,
 			"When writes with acks=all are acknowledged: after fsync (fsync), or once they are in the page cache (os).",
 		},
 		{
@@ -165,19 +165,19 @@ func topicRows() []row {
 			"How a batch is validated before it is stored: every record (full), or only its header and checksum (header). Compacted topics always use full.",
 		},
 		{
-			"acks.one.as.all", Boolean, "false", nil, ours | weakens, works,
+			"acks.one.as.all", Boolean, "false", nil, ours | weakens | inherited, works,
 			"Whether a produce request with acks=1 is treated as acks=all, including min.insync.replicas, so that a failover loses none of its records. It does not affect acks=0.",
 		},
 		{
-			"replication.mode", String, "isr", oneOf("isr", "chain"), ours, works,
+			"replication.mode", String, "isr", oneOf("isr", "chain"), ours | inherited, works,
 			"How followers replicate: all from the leader (isr), or each from its predecessor (chain), so that the leader sends each record once for any replication factor.",
 		},
 		{
-			"retention.topic.bytes", Long, "-1", atLeast(-1), ours | deletes, works,
+			"retention.topic.bytes", Long, "-1", atLeast(-1), ours | deletes | inheritedFromLog, works,
 			"Maximum total size of the topic's partitions, not counting replicas. Each partition gets an equal share; -1 means no limit.",
 		},
 		{
-			"remote.upload.interval.ms", Long, "3600000", positiveOrOff, ours, works,
+			"remote.upload.interval.ms", Long, "3600000", positiveOrOff, ours | inheritedFromLog, works,
 			"Time after its first record at which a tiered partition's active segment is rolled, even without further writes. It bounds how much recent data remote storage lacks; -1 turns it off.",
 		},
 		{
@@ -201,18 +201,18 @@ func topicRows() []row {
 			"The subjects whose schemas pass schema validation: TOPIC-key and TOPIC-value (topic), or all (any), for producers with another subject name strategy.",
 		},
 		{
-			"deletion.protection", Boolean, "false", nil, ours | weakens, works,
+			"deletion.protection", Boolean, "false", nil, ours | weakens | inherited, works,
 			"Makes the controller reject the deletion of the topic. Retention and DeleteRecords still delete records.",
 		},
 		{
-			"leader.preferred.racks", List, "", nil, ours, works,
+			"leader.preferred.racks", List, "", nil, ours | inherited, works,
 			"Racks in which the topic's partitions should have their leaders. Empty means any rack.",
 		},
 	}
 }
 
-// topicParseOrder is the order in which Kafka parses topic configs: of two bad values, the first in this order is reported.
-func topicParseOrder() []string {
+// kafkaParseOrder is the order in which Kafka parses its topic configs: of two bad values, the first in this order is reported.
+func kafkaParseOrder() []string {
 	return []string{
 		"segment.bytes",
 		"segment.ms",
@@ -252,24 +252,11 @@ func topicParseOrder() []string {
 		"remote.log.delete.on.disable",
 		"errors.deadletterqueue.group.enable",
 		"internal.segment.bytes",
-		"durability",
-		"record.validation",
-		"replication.mode",
-		"acks.one.as.all",
-		"retention.topic.bytes",
-		"remote.upload.interval.ms",
-		"dafka.publish",
-		"dafka.producers",
-		"key.schema.validation",
-		"value.schema.validation",
-		"schema.validation.subjects",
-		"deletion.protection",
-		"leader.preferred.racks",
 	}
 }
 
-// topicSynonyms lists, for each topic key, the broker keys that give its default, the strongest first.
-func topicSynonyms() map[string][]Synonym {
+// kafkaSynonyms lists, for each of Kafka's topic keys, the broker keys that give its default, the strongest first.
+func kafkaSynonyms() map[string][]Synonym {
 	return map[string][]Synonym{
 		"segment.bytes":                   {{"log.segment.bytes", 1}},
 		"segment.ms":                      {{"log.roll.ms", 1}, {"log.roll.hours", 3_600_000}},
@@ -302,12 +289,5 @@ func topicSynonyms() map[string][]Synonym {
 		"local.retention.bytes":           {{"log.local.retention.bytes", 1}},
 		"remote.copy.lag.ms":              {{"log.remote.copy.lag.ms", 1}},
 		"remote.copy.lag.bytes":           {{"log.remote.copy.lag.bytes", 1}},
-		"remote.upload.interval.ms":       {{"log.remote.upload.interval.ms", 1}},
-		"durability":                      {{"durability", 1}},
-		"replication.mode":                {{"replication.mode", 1}},
-		"acks.one.as.all":                 {{"acks.one.as.all", 1}},
-		"deletion.protection":             {{"deletion.protection", 1}},
-		"leader.preferred.racks":          {{"leader.preferred.racks", 1}},
-		"retention.topic.bytes":           {{"log.retention.topic.bytes", 1}},
 	}
 }
