@@ -2,6 +2,7 @@ package kafkaapi
 
 import (
 	"regexp"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
@@ -24,12 +25,12 @@ var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9]
 // serveApiVersions returns the supported API versions. An unsupported request version gets a version 0 response, so
 // that the client can retry.
 func (h *versionsHandler) serveApiVersions(c *call) {
-	api, _ := wire.LookupAPI(c.Key)
-	if !api.Supports(c.Version) {
+	op := h.apis[slices.IndexFunc(h.apis, func(o operation) bool { return o.key == c.Key })]
+	if c.Version < op.min || c.Version > op.max {
 		r := wire.NewApiVersionsResponse()
 		r.ErrorCode = int16(wire.UnsupportedVersion)
 		v := wire.Extend(&r.ApiKeys)
-		v.ApiKey, v.MinVersion, v.MaxVersion = int16(c.Key), api.MinVersion, api.MaxVersion
+		v.ApiKey, v.MinVersion, v.MaxVersion = int16(c.Key), op.min, op.max
 		h.responder.replyIn(c, 0, r)
 		return
 	}
