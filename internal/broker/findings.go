@@ -36,8 +36,7 @@ func (b *Broker) checkCapacity() (found []health.NodeFinding) {
 	if b.coordinators == nil {
 		return found
 	}
-	// The margin covers the error of the estimate, and a limit that is reached to within one entry.
-	if m, after := b.coordinators.Memory, b.coordinators.MemoryAfterFailure(); m.Limit() > 0 && after > m.NewEntryLimit()-m.Limit()/20 {
+	if m, after := b.coordinators.Memory, b.coordinators.MemoryAfterFailure(); m.Limit() > 0 && after > m.Limit()/100*health.MaxCoordinatorMemoryPercent {
 		found = append(found, health.NodeFinding{
 			Kind: health.CoordinatorsFull, Remedy: "raise coordinator.memory.max.bytes, lower transactional.id.expiration.ms, or delete unused groups",
 			Text: fmt.Sprintf("the coordinators of node %d use %d%% of their memory, and about %d%% if another node fails; new transactional ids or groups are rejected from 80%%",

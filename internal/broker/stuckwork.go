@@ -18,8 +18,6 @@ const (
 	transactionCheckInterval = time.Minute
 	// lateTransactionPadding is the time that Kafka allows a coordinator for aborting a transaction.
 	lateTransactionPadding = 5 * time.Minute
-	// maxCompactionDelay is the limit of the alert BarnabasCompactionLate.
-	maxCompactionDelay = time.Hour
 	// compactionStallTimeout is far longer than a throttled pass waits between two buffers.
 	compactionStallTimeout = time.Minute
 )
@@ -67,7 +65,7 @@ func (b *Broker) checkCleanup(compaction *progress) (found []health.NodeFinding)
 		found = append(found, nodeFinding(health.CompactionFails, "its log names them and the error",
 			"node %d cannot compact %s", b.NodeID(), phrase.Count(int(n), "partition")))
 	}
-	if cleaner.DelayMillis.Load() > maxCompactionDelay.Milliseconds() {
+	if cleaner.DelayMillis.Load() > health.MaxCompactionDelay.Milliseconds() {
 		found = append(found, nodeFinding(health.CompactionLate, "raise log.cleaner.threads or log.cleaner.io.max.bytes.per.second",
 			"compaction on node %d is over an hour behind max.compaction.lag.ms", b.NodeID()))
 	}
@@ -104,7 +102,7 @@ type acceptWaits map[string]time.Duration
 // update returns the listeners whose new connections have waited for most of the time since the last check.
 func (w *acceptWaits) update(totals acceptWaits) (blocked []string) {
 	for name, total := range totals {
-		if total-(*w)[name] > stuckWorkInterval/2 {
+		if total-(*w)[name] > stuckWorkInterval*health.MaxAcceptWaitPercent/100 {
 			blocked = append(blocked, name)
 		}
 	}

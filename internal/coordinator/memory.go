@@ -55,10 +55,10 @@ func (m *Memory) Rejections() uint64 { return m.rejections.Load() }
 // Share returns a share for one shard.
 func (m *Memory) Share() *Share { return &Share{budget: m} }
 
-// NewEntryLimit returns the usage from which new entries are rejected.
-func (m *Memory) NewEntryLimit() int64 { return m.limit - m.limit/5 }
+// newEntryLimit returns the usage from which new entries are rejected.
+func (m *Memory) newEntryLimit() int64 { return m.limit - m.limit/5 }
 
-func (m *Memory) excess() int64 { return max(0, m.held.Load()-m.NewEntryLimit()) }
+func (m *Memory) excess() int64 { return max(0, m.held.Load()-m.newEntryLimit()) }
 
 // Share tracks one shard's use of the memory budget. Only the shard's goroutine may use it. A nil Share counts
 // nothing and has no limit.
@@ -107,7 +107,7 @@ func (s *Share) Fits(bytes int, known bool) bool {
 		return true
 	}
 	m := s.budget
-	held, limit := m.held.Load(), m.NewEntryLimit()
+	held, limit := m.held.Load(), m.newEntryLimit()
 	if !s.forIDs && m.heldByIDs.Load() > held/2 {
 		held, limit = held-m.inherited.Load(), m.limit-m.limit/10
 	}

@@ -10,9 +10,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 )
 
-// longPostponement is the delay of expiry from which disks may notice it. The alert has the same limit.
-const longPostponement = 15 * time.Minute
-
 // Clocks is what a broker finds wrong with the time. It includes other nodes' clocks, because dedicated controllers and
 // earlier releases send no such report. See [clustertime.View].
 type Clocks struct {

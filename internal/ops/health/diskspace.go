@@ -9,12 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-const (
-	// AlmostFullPercent is the usage above which a disk needs attention. The alert BarnabasDiskAlmostFull has the same limit.
-	AlmostFullPercent = 90
-	// DiskSpaceRemedy is the remedy for [DiskFull] and [DiskAlmostFull].
-	DiskSpaceRemedy = "delete topics or records, add space, or set log.retention.disk.percent"
-)
+// DiskSpaceRemedy is the remedy for [DiskFull] and [DiskAlmostFull].
+const DiskSpaceRemedy = "delete topics or records, add space, or set log.retention.disk.percent"
 
 type describedDir = wire.DescribeLogDirsResponseDescribeLogDirsResult
 

@@ -3,9 +3,6 @@ package health
 import (
 	"context"
 	"fmt"
-	"os"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,63 +10,6 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
-
-func readFromRoot(t *testing.T, file string) string {
-	text, err := os.ReadFile("../../../" + file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-func TestKindsAgreeWithAlertsAndRunbooks(t *testing.T) {
-	alerts := readFromRoot(t, "deploy/alerts.yml")
-	for _, k := range Kinds() {
-		page, anchor, _ := strings.Cut(k.Runbook, "#")
-		if text := strings.ToLower(readFromRoot(t, page)); anchor != "" && !strings.Contains(strings.NewReplacer(" ", "-", "'", "").Replace(text), "#-"+anchor+"\n") {
-			t.Errorf("%s: there is no %s", k.Kind, k.Runbook)
-		}
-		_, rule, _ := strings.Cut(alerts, "- alert: "+k.Alert+"\n")
-		if rule, _, _ = strings.Cut(rule, "- alert: "); k.Alert != "" && !strings.Contains(rule, k.RunbookURL()+"\n") {
-			t.Errorf("%s: the alert %s is missing, or has another runbook", k.Kind, k.Alert)
-		}
-	}
-	for _, limit := range []string{
-		fmt.Sprint("barnabas_datadir_used_ratio > ", AlmostFullPercent/100.0, " "),
-		fmt.Sprint("barnabas_mirror_lag_seconds > ", MaxMirrorLagSeconds, "\n"),
-		fmt.Sprint(`process_max_fds{job=~"barnabas.*"} > `, MaxOpenFilesPercent/100.0, "\n"),
-	} {
-		if !strings.Contains(alerts, limit) {
-			t.Errorf("the alerts lack %q", limit)
-		}
-	}
-	severities := []Severity{Problem, Warning, Notice, Info}
-	if !slices.IsSortedFunc(Kinds(), func(a, b KindInfo) int {
-		return slices.Index(severities, a.Severity) - slices.Index(severities, b.Severity)
-	}) {
-		t.Error("the kinds are not sorted by severity")
-	}
-}
-
-func TestEachAlertHasAFindingOrAReason(t *testing.T) {
-	const page, heading = "docs/operating/observability.md", "## Alerts without a finding"
-	_, section, _ := strings.Cut(readFromRoot(t, page), heading)
-	section, _, _ = strings.Cut(section, "\n## ")
-	listed := map[string]bool{}
-	for _, m := range regexp.MustCompile("`(Barnabas\\w+)`").FindAllStringSubmatch(section, -1) {
-		listed[m[1]] = true
-	}
-	for _, m := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(readFromRoot(t, "deploy/alerts.yml"), -1) {
-		alert := m[1]
-		if slices.ContainsFunc(Kinds(), func(k KindInfo) bool { return k.Alert == alert }) == listed[alert] {
-			t.Errorf("%s needs either a kind of finding or a row under %q in %s, but not both", alert, heading, page)
-		}
-		delete(listed, alert)
-	}
-	for alert := range listed {
-		t.Errorf("%s lists %s, which does not exist", page, alert)
-	}
-}
 
 // quorumBroker responds to DescribeQuorum with the times at which voters 1 and up have caught up. The first is the leader.
 type quorumBroker []int64

@@ -1,17 +1,5 @@
 package health
 
-import "time"
-
-// The limits of findings that their alerts have too.
-const (
-	// MaxVoterLag is many times the interval at which an idle voter fetches.
-	MaxVoterLag = 10 * time.Second
-	// MaxMirrorLagSeconds is how far a mirror may be behind its source.
-	MaxMirrorLagSeconds = 10
-	// MaxOpenFilesPercent is the share of its open file limit that a node may use.
-	MaxOpenFilesPercent = 80
-)
-
 // Kind names a kind of [Finding]. Programs select findings by it.
 type Kind string
 
