@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/bridgestate"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -33,6 +34,7 @@ const (
 )
 
 var (
+	errLooksRetired = errors.New("the address has the form of a retired partition's entry in dafka.producers")
 	errMayNotWrite  = errors.New("no ACL allows dafka.principal to write the topic")
 	errMayNotCreate = errors.New("no ACL allows dafka.principal to create the topic")
 )
@@ -176,7 +178,7 @@ func (a *admission) check(image *metadata.Image, p rfc46.Partition) error {
 	switch allows := a.bridge.opts.Allows; {
 	case !utf8.ValidString(p.Subject) || !utf8.ValidString(p.Address): // JSON would change them.
 		return controller.ErrInvalidName
-	case looksRetired(p.Address):
+	case bridgestate.LooksRetired(p.Address):
 		return errLooksRetired
 	case !allows(image, acl.Write, p.Subject):
 		return errMayNotWrite

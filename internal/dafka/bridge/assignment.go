@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/bridgestate"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -15,17 +16,9 @@ import (
 // assignmentRequest asks the active controller for partitions, or to save histories. Several bridges may send the same one.
 type assignmentRequest struct {
 	Topics        []controller.DafkaTopic
-	Retirements   []retirement    `json:",omitempty"`
-	Histories     []historyChange `json:",omitempty"`
+	Retirements   []bridgestate.Retirement    `json:",omitempty"`
+	Histories     []bridgestate.HistoryChange `json:",omitempty"`
 	MaxPartitions int
-}
-
-// historyChange asks the controller to save the history of a partition that the requester leads.
-type historyChange struct {
-	TopicID     model.TopicID
-	Index       int32
-	LeaderEpoch model.Epoch
-	History     metadata.DafkaHistory
 }
 
 type assignmentReply struct {
@@ -82,14 +75,14 @@ func (s Assigner) Serve(ctx context.Context, body []byte) ([]byte, error) {
 }
 
 // saveHistories saves histories in one metadata change, except those of a deposed leader or a delayed request.
-func (s Assigner) saveHistories(ctx context.Context, changes []historyChange) ([]bool, error) {
+func (s Assigner) saveHistories(ctx context.Context, changes []bridgestate.HistoryChange) ([]bool, error) {
 	if len(changes) == 0 {
 		return nil, nil
 	}
 	saved := make([]bool, len(changes))
 	return saved, s.Propose(ctx, func(image *metadata.Image) (records []metadata.Record, _ error) {
 		for i, c := range changes {
-			if saved[i] = c.isCurrent(image); saved[i] {
+			if saved[i] = isCurrent(c, image); saved[i] {
 				records = append(records, c.History.Record(c.TopicID, c.Index))
 			}
 		}
@@ -97,10 +90,10 @@ func (s Assigner) saveHistories(ctx context.Context, changes []historyChange) ([
 	})
 }
 
-func (c historyChange) isCurrent(image *metadata.Image) bool {
+func isCurrent(c bridgestate.HistoryChange, image *metadata.Image) bool {
 	t := image.TopicByID(c.TopicID)
-	return t != nil && c.Index >= 0 && int(c.Index) < len(t.Partitions) && c.LeaderEpoch >= t.Partitions[c.Index].LeaderEpoch &&
-		c.History.Serial > image.DafkaHistory(c.TopicID, c.Index).Serial
+	return t != nil && c.Index >= 0 && int(c.Index) < len(t.Partitions) &&
+		c.Supersedes(t.Partitions[c.Index].LeaderEpoch, image.DafkaHistory(c.TopicID, c.Index))
 }
 
 // assign retries the producers of a rejected topic one by one, so that a bad one does not get the others rejected.
@@ -139,24 +132,29 @@ func withoutRetired(image *metadata.Image, topics []controller.DafkaTopic) []con
 	topics = slices.Clone(topics)
 	for i, t := range topics {
 		topics[i].Producers = slices.DeleteFunc(slices.Clone(t.Producers), func(address string) bool {
-			return looksRetired(address) || isRetiredBranch(image, rfc46.Partition{Subject: t.Name, Address: address})
+			return bridgestate.LooksRetired(address) || isRetiredBranch(image, rfc46.Partition{Subject: t.Name, Address: address})
 		})
 	}
 	return topics
 }
 
 // retire carries out a retirement in one metadata change.
-func (s Assigner) retire(ctx context.Context, r retirement, limit int) (rejected []rejection, err error) {
+func (s Assigner) retire(ctx context.Context, r bridgestate.Retirement, limit int) (rejected []rejection, err error) {
 	err = s.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
-		entries, isDue := r.apply(image)
-		if rejected = nil; !isDue {
+		rejected = nil
+		t := image.Topic(r.Subject)
+		if t == nil {
+			return nil, nil
+		}
+		entries, isDue := r.Apply(t.ID, entriesOf(image, r.Subject))
+		if !isDue {
 			return nil, nil
 		}
 		records, err := s.Rules.ReplaceDafkaProducers(image, r.Subject, entries, limit)
 		if err != nil {
 			records, rejected = nil, []rejection{{r.Partition, err.Error()}}
-		} else if len(r.History)+len(r.Gaps) > 0 {
-			records = append(records, metadata.DafkaHistory{Epochs: textOf(r.History), Gaps: r.Gaps}.Record(r.TopicID, int32(len(entries)-1)))
+		} else if h, ok := r.Inherited(); ok {
+			records = append(records, h.Record(r.TopicID, int32(len(entries)-1)))
 		}
 		return records, nil
 	})

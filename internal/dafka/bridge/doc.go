@@ -30,18 +30,10 @@
 // gapless sequences, so offsets that a Kafka consumer would not see (transaction markers, aborted records and
 // compacted records) are sent as empty records. Only records below the last stable offset are published.
 //
-// # Branches
+// # Branches and gaps
 //
-// If sequence numbers are used twice, epochs tell the records apart ([rfc46.Epoch]). A stored batch has its epoch in a header of
-// its first record. The epochs of a published partition are its leader epochs.
-//
-// A store truncates the branch that it gives up. Kafka consumers may have read that branch, so the bridge retires the partition
-// instead, and the producer continues in a new one at the offset where the branches part. The retired partition serves the
-// records before that offset under the producer's address, and the others under an address of their own.
-//
-// Retention and DeleteRecords remove the epochs with their records. So the cluster's metadata has an [rfc46.History] for each
-// partition whose producer has epochs, and the controller commits a new epoch before the leader appends its first record.
-// It does the same with a gap. docs/formats/dafka-bridge.md has the format.
+// A stored batch has its [rfc46.Epoch] in a header of its first record. The epochs of a published partition are its leader epochs.
+// The package [bridgestate] decides when a partition skips records, is retired or saves its history. This package carries that out.
 //
 // # Clusters
 //

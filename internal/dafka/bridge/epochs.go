@@ -5,6 +5,7 @@ import (
 	"sort"
 	"sync"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/bridgestate"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/runbatch"
 	"github.com/barnabas-log/barnabas/model"
@@ -54,7 +55,7 @@ func (p *meshPartition) epochOf(b record.Batch) rfc46.Epoch {
 	switch {
 	case p.published:
 		return p.leaderEpochOf(b)
-	case p.role == branch:
+	case p.Role == bridgestate.Branch:
 		return rfc46.Epoch{}
 	}
 	return runbatch.EpochOf(b)
@@ -81,18 +82,9 @@ func (p *meshPartition) cachedEpochAt(sequence uint64) rfc46.Epoch {
 	return e
 }
 
-// ownEpochAt is epochAt for the writer, which also compares the records before the log's first. Those have only an ID.
-func (p *meshPartition) ownEpochAt(sequence uint64) rfc46.Epoch {
-	if !p.isStored() || !p.isDeleted(sequence) {
-		return p.epochAt(sequence)
-	}
-	p.loadHistory()
-	return rfc46.Epoch{ID: p.rememberedEpoch(sequence)}
-}
-
 // findEpoch returns the epoch of a record, which need not be committed, or the zero Epoch if the log lacks it.
 func (p *meshPartition) findEpoch(sequence uint64) (rfc46.Epoch, error) {
-	if p.replica == nil || p.role == branch || sequence < p.first || model.Offset(sequence) >= p.replica.End() {
+	if p.replica == nil || p.Role == bridgestate.Branch || sequence < p.First || model.Offset(sequence) >= p.replica.End() {
 		return rfc46.Epoch{}, nil
 	}
 	if e, ok := p.epochs.find(sequence); ok {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/bridgestate"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
@@ -29,7 +30,11 @@ func (f *forked) failOver() {
 
 // pass passes runs to the saver, as one turn of the writer does.
 func (f forked) pass(runs ...rfc46.Run) outcomes {
-	return f.writer.saver.store(f.currentTable(), runs, f.currentTable().parts)
+	var due []*bridgestate.Partition
+	for _, p := range f.currentTable().parts {
+		due = append(due, p.state)
+	}
+	return f.writer.saver.store(workOf(f.Bridge, runs), due)
 }
 
 // respond lets the controller serve the pending request.
@@ -45,7 +50,7 @@ func (f forked) respond() {
 func (f forked) expectHistory(want ...string) {
 	f.Helper()
 	var got []string
-	for _, s := range f.writer.opts.History(producer) {
+	for _, s := range f.part(producer).state.History() {
 		got = append(got, stretch(rfc46.Epoch{ID: s.Epoch}, s.From, s.To))
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -57,7 +62,7 @@ func stretch(e rfc46.Epoch, from, to uint64) string { return fmt.Sprintf("%X %d-
 
 func (f forked) expectLogEnd(p rfc46.Partition, want uint64) {
 	f.Helper()
-	if got := f.part(p).logEnd(); got != want {
+	if got := uint64(f.part(p).replica.End()); got != want {
 		f.Errorf("the log of %s ends at %d, want %d", p.Address, got, want)
 	}
 }
@@ -71,7 +76,7 @@ func TestHistoryIsSavedOnlyWhenTheEpochChanges(t *testing.T) {
 		f.store(producer, 20+i, 21+i, left)
 		f.store(plain, i, i+1, rfc46.Epoch{})
 	}
-	if f.pass(); f.image().End() != before || f.writer.saver.isSaving {
+	if f.pass(); f.image().End() != before || len(f.writer.saver.requests) > 0 {
 		t.Error("the metadata changes")
 	}
 	f.deleteRecords(0, 22)
@@ -95,8 +100,8 @@ func TestOneRequestCoversAllPendingEpochs(t *testing.T) {
 	f.pass()
 	f.expectLogEnd(producer, 10_030)
 	f.expectLogEnd(second, 1)
-	if s := f.writer.saver; s.isSaving || s.heldBytes != 0 {
-		t.Errorf("the saver is not idle, and holds %d bytes", s.heldBytes)
+	if len(f.writer.saver.requests) > 0 {
+		t.Error("the saver is not idle")
 	}
 	f.store(producer, 10_030, 10_031, e)
 	f.deleteRecords(0, 22)
@@ -160,7 +165,7 @@ func TestLeaderCompletesTheHistoryAfterAnOlderController(t *testing.T) {
 
 func TestRecordsWithoutAHistoryCountAsHad(t *testing.T) {
 	f, none, third := newForked(t), rfc46.Epoch{}, epochAfter(left, 20)
-	f.apply([]metadata.Record{metadata.DafkaHistory{}.Record(f.part(producer).topic, 0)}, nil)
+	f.apply([]metadata.Record{metadata.DafkaHistory{}.Record(f.part(producer).TopicID, 0)}, nil)
 	f.failOver()
 	f.expectHistory(stretch(none, 0, 10), stretch(left, 10, 20))
 	f.deleteRecords(0, 20)
@@ -180,11 +185,16 @@ func TestRecordsWithoutAHistoryCountAsHad(t *testing.T) {
 
 func TestControllerRejectsOutdatedHistories(t *testing.T) {
 	f := newForked(t)
-	id := f.part(producer).topic
+	id := f.part(producer).TopicID
 	saved := f.image().DafkaHistory(id, 0)
 	next := metadata.DafkaHistory{Serial: saved.Serial + 1}
-	reply, err := requestAssignment(t.Context(), f.opts.ToController, assignmentRequest{Histories: []historyChange{
-		{model.TopicID{1}, 0, 0, next}, {id, 1, 0, next}, {id, -1, 0, next}, {id, 0, -1, next}, {id, 0, 0, saved}, {id, 0, 0, next},
+	reply, err := requestAssignment(t.Context(), f.opts.ToController, assignmentRequest{Histories: []bridgestate.HistoryChange{
+		{TopicID: model.TopicID{1}, History: next},
+		{TopicID: id, Index: 1, History: next},
+		{TopicID: id, Index: -1, History: next},
+		{TopicID: id, LeaderEpoch: -1, History: next},
+		{TopicID: id, History: saved},
+		{TopicID: id, History: next},
 	}})
 	if err != nil || slices.Index(reply.Saved, true) != 5 {
 		t.Error(reply.Saved, err)

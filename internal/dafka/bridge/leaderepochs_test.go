@@ -26,7 +26,7 @@ func leaderWith(t *testing.T, batches ...record.Batch) *meshPartition {
 	if _, err := x.AppendNumbered(9, batch(t, record.BuilderOptions{BaseOffset: x.End()}, "last"), now); err != nil {
 		t.Fatal(err)
 	}
-	return &meshPartition{mapping: mapping{replica: x, epoch: 9, published: true}}
+	return publishedBy(x, 9)
 }
 
 // epochsOf returns the epochs with which a partition's records are sent, and checks that lookups agree.

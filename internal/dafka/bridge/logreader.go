@@ -69,7 +69,7 @@ func (s *logReader) read(p *meshPartition, first, end uint64, each func(uint64, 
 		return 0, err
 	}
 	if g.gapEnd > 0 {
-		p.noteGap(first, uint64(g.gapEnd))
+		p.state.NoteAbsent(first, uint64(g.gapEnd))
 	}
 	return uint64(g.gapEnd), err
 }

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/bridgestate"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -23,10 +25,14 @@ type published struct {
 	want []string // The expected contents, indexed by sequence number.
 }
 
+func publishedBy(replica *partition.Partition, epoch model.Epoch) *meshPartition {
+	return newMeshPartition(mapping{replica: replica, epoch: epoch, published: true}, metadata.DafkaHistory{})
+}
+
 func newPublished(t *testing.T) *published {
 	c := newCluster(t)
 	x := c.open("/x-0", model.Partition{Topic: "x"}, map[string]string{"durability": "os", "segment.bytes": "1048576"})
-	return &published{c, &meshPartition{mapping: mapping{replica: x, epoch: 1, published: true}}, nil}
+	return &published{c, publishedBy(x, 1), nil}
 }
 
 func (p *published) plain(codec record.Codec, values ...string) {
@@ -149,7 +155,7 @@ func TestStoredPartitionReportsGapsAndDeletions(t *testing.T) {
 		}
 	}
 	expectGap()
-	p = &meshPartition{mapping: p.mapping} // A new leader finds the gap when it reads.
+	p = newMeshPartition(p.mapping, metadata.DafkaHistory{}) // Without a history, a new leader finds the gap when it reads.
 	f := func(first, end uint64, want string, wantHole uint64, wantErr error) {
 		t.Helper()
 		var s logReader
@@ -178,7 +184,7 @@ func TestStoredPartitionReportsGapsAndDeletions(t *testing.T) {
 func TestCompactedRecordsAreSentEmpty(t *testing.T) {
 	c := newCluster(t)
 	x := c.open("/x-0", model.Partition{Topic: "x"}, map[string]string{"durability": "os", "dafka.producers": "A"}) // This partition accepts records with offset gaps.
-	p := &published{c, &meshPartition{mapping: mapping{replica: x, epoch: 1, published: true}}, nil}
+	p := &published{c, publishedBy(x, 1), nil}
 	for _, first := range []model.Offset{2, 4, 7, 20} {
 		p.want = append(p.want, make([]string, int(first)-len(p.want))...)
 		p.want = append(p.want, fmt.Sprint(first), fmt.Sprint(first+1))
@@ -198,7 +204,7 @@ func TestCompactedRecordsAreSentEmpty(t *testing.T) {
 	}
 }
 
-// Runs are committed exactly once when appendRuns returns. A run that cannot be stored is rejected along with all
+// Runs are committed exactly once when commit returns. A run that cannot be stored is rejected along with all
 // later ones.
 func TestRecordsAreAppendedExactlyOnce(t *testing.T) {
 	c := newCluster(t)
@@ -247,15 +253,23 @@ func TestRecordsAreAppendedExactlyOnce(t *testing.T) {
 	f(other, 5010, 1, 5002, true) // The log may have been truncated since the run was formed.
 }
 
+func workOf(b *Bridge, runs []rfc46.Run) *bridgestate.Work {
+	work := &bridgestate.Work{}
+	for _, r := range runs {
+		work.Appends = append(work.Appends, bridgestate.Append{Part: b.currentTable().byPartition[r.Partition].state, Run: r})
+	}
+	return work
+}
+
 // commit appends runs of one partition, and waits until they are committed.
 func commit(t *testing.T, b *Bridge, runs ...rfc46.Run) error {
 	at, committed := b.currentTable(), wake.NewSignal()
 	p := at.byPartition[runs[0].Partition]
 	s := b.writer.saver
-	err := s.store(at, runs, nil)[p]
-	for err == nil && s.isSaving {
+	err := s.store(workOf(b, runs), nil)[p]
+	for err == nil && len(s.requests) > 0 {
 		_ = s.send(t.Context(), <-s.requests) // The outcome has the result.
-		err = s.store(at, nil, nil)[p]
+		err = s.store(workOf(b, nil), nil)[p]
 	}
 	if err == nil && p.replica.AwaitCommitted(p.replica.End(), p.epoch, committed) {
 		committed.Wait(t.Context())

@@ -211,7 +211,7 @@ func (l *publisher) publishRecords(f *feed, end uint64) {
 		f.next = end // Unreadable or deleted; consumers must fetch these records.
 	}
 	if err != nil && !errors.Is(err, partition.ErrOutOfRange) {
-		l.bridge.opts.Log.Error("cannot publish partition to dafka consumers", "topic", p.Subject, "partition", p.index, "err", err)
+		l.bridge.opts.Log.Error("cannot publish partition to dafka consumers", "topic", p.Subject, "partition", p.Index, "err", err)
 	}
 }
 

@@ -117,7 +117,7 @@ func (r *reader) Locate(of rfc46.Partition, before time.Time) (rfc46.Mark, bool)
 	at, err := p.replica.OffsetForTime(before.Add(offset).UnixMilli() - 1)
 	found := rfc46.Mark{Sequence: h.End, Time: before}
 	if at.Offset != model.NoOffset {
-		found.Sequence = p.beforeSkipped(min(h.End, uint64(at.Offset))) // The age of skipped records is unknown.
+		found.Sequence = p.state.BeforeSkipped(min(h.End, uint64(at.Offset))) // The age of skipped records is unknown.
 	}
 	if err != nil || found.Sequence <= h.Start {
 		return rfc46.Mark{}, err == nil && h.End > 0

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/bridgestate"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
@@ -69,7 +70,7 @@ func headOf(p rfc46.Partition, last uint64, d rfc46.Detail) rfc46.Message {
 }
 
 // hear passes a message to the writer, and returns the effects.
-func (f forked) hear(m rfc46.Message) *rfc46.Work {
+func (f forked) hear(m rfc46.Message) *bridgestate.Work {
 	f.writer.handleLocked(time.Now(), &m, []byte("x"), "")
 	f.writer.drainEffects(nil)
 	return &f.writer.work
@@ -157,7 +158,7 @@ func TestStoredRecordsKeepTheirEpochs(t *testing.T) {
 	}) {
 		t.Errorf("no ACK has the tip: %+v", sends)
 	}
-	if err := commit(t, f.Bridge, runOf(producer, 28, 32, right)); !errors.Is(err, errOtherBranch) {
+	if err := commit(t, f.Bridge, runOf(producer, 28, 32, right)); !errors.Is(err, bridgestate.ErrOtherBranch) {
 		t.Errorf("a run of another branch: %v", err)
 	}
 	f.store(producer, 28, 32, left)
@@ -174,7 +175,7 @@ func TestSplitRetiresThePartition(t *testing.T) {
 
 	retired, _ := rfc46.ParseEntry("t", entriesOf(f.image(), "t")[0])
 	f.expectHolding(retired, rfc46.Holding{Start: 10, End: 20})
-	if !slices.ContainsFunc(f.writer.machine.Drain().Sends, func(s rfc46.Send) bool { return s.Kind == rfc46.Head && string(s.Address) == retired.Address }) {
+	if !slices.ContainsFunc(f.writer.machine.Writer.Drain().Sends, func(s rfc46.Send) bool { return s.Kind == rfc46.Head && string(s.Address) == retired.Address }) {
 		t.Error("the branch is not announced")
 	}
 	f.expectHolding(producer, rfc46.Holding{End: 10, Tips: []rfc46.Tip{tip(trunk, 9)}})
@@ -183,9 +184,6 @@ func TestSplitRetiresThePartition(t *testing.T) {
 	}
 	f.store(producer, 10, 30, right)
 	f.expectHolding(producer, rfc46.Holding{End: 30, Tips: []rfc46.Tip{tip(right, 29)}})
-	if h := (writerLog{f.writer}).Holding(producer); h.Start != 9 || h.End != 30 {
-		t.Errorf("the writer compares %+v", h)
-	}
 
 	f.split(f.part(producer), rfc46.Split{Range: rfc46.Range{From: 25}, Tip: rfc46.LeaderEpochID(1, 1)})
 	f.expectEntries("<A~10~kafka-0,<A~25~lost-1,A")
@@ -308,4 +306,15 @@ func TestBranchOfAStoreIsAProducer(t *testing.T) {
 	f.expectHolding(theirs, rfc46.Holding{Start: 10, End: 10})
 	f.store(theirs, 10, 20, rfc46.Epoch{})
 	f.expectHolding(theirs, rfc46.Holding{Start: 10, End: 20})
+}
+
+func TestPartlyDeletedBranchIsRetired(t *testing.T) {
+	f := newForked(t)
+	f.deleteRecords(0, 17)
+	f.failOver()
+	f.meetRight()
+	f.admission.retire(t.Context())
+	if f.expectEntries("<A~0~kafka-0,A"); !f.takes(producer, 0, trunk) {
+		t.Error("the producer does not begin again")
+	}
 }

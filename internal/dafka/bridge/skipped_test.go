@@ -11,7 +11,7 @@ import (
 // expectSkipped checks the gaps in the bridge's acknowledgement, and in its request to a store that has all records.
 func (f forked) expectSkipped(want rfc46.Ranges) {
 	f.Helper()
-	last := f.part(producer).logEnd() - 1
+	last := uint64(f.part(producer).replica.End()) - 1
 	head := rfc46.Message{Kind: rfc46.Head, Subject: []byte(producer.Subject), Address: []byte(producer.Address), Sequence: last}
 	for kind, m := range map[rfc46.Kind]rfc46.Message{rfc46.Ack: head, rfc46.GetBranch: headOf(producer, last, rfc46.Detail{Store: "other"})} {
 		var got rfc46.Ranges
@@ -34,10 +34,19 @@ func TestSkippedRecordsOutlastLeaderAndRetention(t *testing.T) {
 	f.expectSkipped(rfc46.Span(20, 25))
 }
 
+func TestNewLeaderOffersNoSkippedRecord(t *testing.T) {
+	f := newForked(t)
+	f.store(producer, 25, 30, left)
+	f.failOver()
+	f.currentTable().loadTips(f.part(producer))
+	f.expectHolding(producer, rfc46.Holding{End: 30, Gaps: rfc46.Span(20, 25), Tips: []rfc46.Tip{tip(left, 19), tip(left, 29)}})
+}
+
 func TestGapReachesBackToTheStartOfAnotherBranch(t *testing.T) {
 	f := newForked(t)
 	f.store(producer, 25, 30, right)
 	f.expectSkipped(rfc46.Span(10, 25))
+	f.expectHolding(producer, rfc46.Holding{End: 30, Gaps: rfc46.Span(20, 25), Tips: []rfc46.Tip{tip(left, 19), tip(right, 29)}})
 }
 
 func TestGapThatWasNeverAppendedDoesNotCount(t *testing.T) {
@@ -53,7 +62,7 @@ func TestGapThatWasNeverAppendedDoesNotCount(t *testing.T) {
 
 func TestLowestGapsAreJoinedAtTheLimit(t *testing.T) {
 	f, want := newForked(t), rfc46.Span(20, 23)
-	for i := range uint64(maxSkipped + 1) {
+	for i := range uint64(257) {
 		f.store(producer, 21+2*i, 22+2*i, left)
 		want = want.Union(rfc46.Span(20+2*i, 21+2*i))
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/bridgestate"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/model"
@@ -34,7 +35,7 @@ func TestPartitionTableFollowsMetadata(t *testing.T) {
 				t.Errorf("%v is not found", p.Partition)
 			}
 			address := strings.Replace(p.Address, id(c, p.Subject), "ID", 1)
-			got = append(got, fmt.Sprintf("%s-%d %s%s", p.Subject, p.index, kind, address))
+			got = append(got, fmt.Sprintf("%s-%d %s%s", p.Subject, p.Index, kind, address))
 		}
 		if !slices.Equal(got, want) || replaced != rebuilt {
 			t.Errorf("%q, rebuilt %v; want %q, %v", got, replaced, want, rebuilt)
@@ -84,7 +85,7 @@ func TestNewProducerGetsPartitionOrIsRejected(t *testing.T) {
 	c.createTopic("kafkas", 1)
 	b.Publish(nil, c.image())
 	hear := func(topic, address string) bool {
-		return b.writer.admittedLocked(&rfc46.Message{Kind: rfc46.Head, Subject: []byte(topic), Address: []byte(address)})
+		return b.writer.machine.Handle(now, &rfc46.Message{Kind: rfc46.Head, Subject: []byte(topic), Address: []byte(address)}, nil, "")
 	}
 	batch := &zmtp.Batch{}
 	for i, p := range []string{"A", "A", "C,", "B", "A"} {
@@ -125,9 +126,8 @@ func TestAdmissionWaitEndsOnStop(t *testing.T) {
 
 // A message of another node that is ahead or behind in the metadata must not create a topic.
 func TestOwnClusterIsNoNewProducer(t *testing.T) {
-	b := newCluster(t).bridge()
 	for store, want := range map[string]bool{"cluster": false, "other": true} {
-		if got := b.writer.offersRecords(&rfc46.Message{Kind: rfc46.DirectHead, Detail: &rfc46.Detail{Store: store}}); got != want {
+		if got := bridgestate.OffersRecords(&rfc46.Message{Kind: rfc46.DirectHead, Detail: &rfc46.Detail{Store: store}}, "cluster"); got != want {
 			t.Errorf("%s: %v", store, got)
 		}
 	}

@@ -2,13 +2,13 @@ package bridge
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/bridgestate"
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
@@ -19,29 +19,23 @@ import (
 // the append that is in progress.
 const maxBacklogBytes = 32 << 20
 
-// skipTimeout is how long to wait for another source of expired records. A topic's gaps cannot be filled later, so it is
-// longer than a store's restart.
-const skipTimeout = 30 * time.Second
-
 // writer is the node that collects records. Its inlets feed them to the state machine; run stores them and sends
 // the state machine's messages.
 type writer struct {
-	bridge *Bridge
-	node   *mesh.Node
-	opts   rfc46.WriterOptions
+	bridge  *Bridge
+	node    *mesh.Node
+	address string
 
 	mu      sync.Mutex
 	table   *table
-	machine *rfc46.Writer
+	machine *bridgestate.Writer
 	last    *meshPartition // Partition of the last message.
 	backlog *mesh.Backlog
-	// remapped are the partitions whose mappings have changed since the last drain.
-	remapped map[rfc46.Partition]bool
 
 	wake wake.Signal
 
 	// Only the run goroutine uses the fields below.
-	work     rfc46.Work
+	work     bridgestate.Work
 	storing  []*zmtp.Batch
 	saver    *historySaver
 	outcomes outcomes // Those of the last appends.
@@ -53,50 +47,15 @@ type writer struct {
 }
 
 func newWriter(b *Bridge, address, reader string) *writer {
-	w := &writer{bridge: b, table: &table{}, remapped: map[rfc46.Partition]bool{}, wake: wake.NewSignal(), saver: newHistorySaver(b)}
-	w.opts = rfc46.WriterOptions{
-		Address: address, Reader: reader, Store: b.opts.ClusterID, SkipTimeout: skipTimeout, GapTimeout: cmp.Or(b.opts.Config.GapTimeout, rfc46.Forever),
-		Location: b.opts.Members.Location(), Members: b.opts.Members.Load(), AppendsOnly: true, Log: writerLog{w}, History: writerLog{w}.history,
-		DeletedAt: func(p rfc46.Partition) time.Time { return w.table.deletedAt(p) },
-	}
+	w := &writer{bridge: b, address: address, table: &table{}, wake: wake.NewSignal(), saver: newHistorySaver(b)}
 	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
-	w.machine = rfc46.NewWriter(time.Now(), w.opts)
+	w.machine = bridgestate.NewWriter(time.Now(), rfc46.WriterOptions{
+		Address: address, Reader: reader, Store: b.opts.ClusterID, GapTimeout: b.opts.Config.GapTimeout,
+		Location: b.opts.Members.Location(), Members: b.opts.Members.Load(),
+		DeletedAt: func(p rfc46.Partition) time.Time { return w.table.deletedAt(p) },
+	})
 	w.due.parts = map[*meshPartition]bool{}
 	return w
-}
-
-// writerLog is the [rfc46.Log] of the state machine, which calls it under the writer's lock. Of the prefixes, it has only the last
-// record. The holding of a log whose records are all deleted has the last one too.
-type writerLog struct{ writer *writer }
-
-// Holding implements [rfc46.Log].
-func (l writerLog) Holding(of rfc46.Partition) rfc46.Holding {
-	p := l.writer.table.byPartition[of]
-	if p == nil {
-		return rfc46.Holding{}
-	}
-	h := p.holding()
-	if h.Start > 0 && (h.Start == p.first || h.Start == h.End) && p.ownEpochAt(h.Start-1).ID != 0 {
-		h.Start--
-	}
-	h.Tips = tipsOf(h.Held(), p.ownEpochAt)
-	return h
-}
-
-// EpochAt implements [rfc46.Log].
-func (l writerLog) EpochAt(of rfc46.Partition, sequence uint64) rfc46.Epoch {
-	if p := l.writer.table.byPartition[of]; p != nil {
-		return p.ownEpochAt(sequence)
-	}
-	return rfc46.Epoch{}
-}
-
-// history implements [rfc46.WriterOptions.History].
-func (l writerLog) history(of rfc46.Partition) rfc46.History {
-	if p := l.writer.table.byPartition[of]; p != nil && p.isStored() {
-		return p.historyWith(nil)
-	}
-	return nil
 }
 
 // commitWaker is the [partition.Waker] with which the writer waits for a partition's high watermark.
@@ -114,7 +73,7 @@ func (c commitWaker) Wake() {
 }
 
 func (w *writer) join(o mesh.Options) (err error) {
-	o.Address, o.Publisher, o.Subscribed = w.opts.Address, zmtp.XPub, w.subscribed
+	o.Address, o.Publisher, o.Subscribed = w.address, zmtp.XPub, w.subscribed
 	o.Inlets = []mesh.Inlet{
 		{Prefixes: rfc46.WriterPrefixes(o.Address), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, true) }},
 		{Prefixes: rfc46.PublishedPrefixes(), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, false) }},
@@ -132,38 +91,31 @@ func (w *writer) applyTable(t *table) {
 	was := w.table
 	w.table, w.last = t, nil
 	for _, p := range was.ledButNotIn(t) {
-		if p.role == current {
-			w.machine.Forget(p.Partition)
-			w.remapped[p.Partition] = true
+		if p.isStored() {
+			w.machine.Remove(p.state)
 		}
 		p.replica.CancelAwaitCommitted(commitWaker{w, p})
 	}
 	for _, p := range t.ledButNotIn(was) {
 		if p.isStored() {
-			w.reportCommittedLocked(p)
-			w.machine.RequestHeads(time.Now()) // A store may have records that the last leader did not get.
-		} else if p.role == branch && p.mayRead {
+			w.awaitCommit(p)
+			w.machine.Add(time.Now(), p.state)
+		} else if p.Role == bridgestate.Branch && p.mayRead {
 			w.machine.AnnounceBranch(time.Now(), p.Partition, p.holding())
 		}
 	}
 	w.wake.Wake()
 }
 
-// reportCommittedLocked lets the state machine acknowledge what is committed, and waits for the rest.
-func (w *writer) reportCommittedLocked(p *meshPartition) {
+// awaitCommit makes a partition due when more of it is committed. It must precede the report of what is committed now.
+func (w *writer) awaitCommit(p *meshPartition) {
 	s, err := p.replica.State(p.epoch)
 	if err != nil {
 		return
 	}
-	end := max(p.first, uint64(s.HighWatermark))
-	h := rfc46.Holding{End: end, Gaps: p.skippedIn(0, end)}
-	if p.hasEpochs {
-		h.Tips = tipsOf(rfc46.Span(0, end), p.ownEpochAt)
-	}
-	w.machine.Stored(time.Now(), p.Partition, h)
 	waker := commitWaker{w, p}
 	p.replica.CancelAwaitCommitted(waker)
-	if s.HighWatermark < s.End && !p.replica.AwaitCommitted(s.HighWatermark+1, p.epoch, waker) && p.holding().End > end {
+	if s.HighWatermark < s.End && !p.replica.AwaitCommitted(s.HighWatermark+1, p.epoch, waker) && p.holding().End > max(p.First, uint64(s.HighWatermark)) {
 		waker.Wake()
 	}
 }
@@ -205,21 +157,14 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 }
 
 func (w *writer) handleLocked(now time.Time, m *rfc46.Message, content []byte, from string) {
-	if w.noteSiblingLocked(m); !w.admittedLocked(m) {
-		return
+	if w.noteSiblingLocked(m); !w.machine.Handle(now, m, content, from) {
+		w.countRejectionLocked(m)
 	}
-	if m.Epoch.ID != 0 {
-		if p := w.knownLocked(m); p != nil && p.isStored() && !p.hasEpochs {
-			p.hasEpochs = true
-			w.reportCommittedLocked(p)
-		}
-	}
-	w.machine.Handle(now, m, content, from)
 }
 
 // noteSiblingLocked learns from the head of another node of the cluster how much is deleted of the prefixes that it leads.
 func (w *writer) noteSiblingLocked(m *rfc46.Message) {
-	if m.Kind != rfc46.DirectHead || m.Detail == nil || m.Detail.Store != w.opts.Store {
+	if m.Kind != rfc46.DirectHead || m.Detail == nil || m.Detail.Store != w.bridge.opts.ClusterID {
 		return
 	}
 	for _, p := range w.table.prefixes[rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}] {
@@ -246,7 +191,7 @@ func (w *writer) newProducersLocked(b *zmtp.Batch) (all []rfc46.Partition) {
 		if names != nil && bytes.HasPrefix(frames[0], names) {
 			continue
 		}
-		if _, err := m.ParseFrames(frames); err != nil || !w.offersRecords(&m) {
+		if _, err := m.ParseFrames(frames); err != nil || !bridgestate.OffersRecords(&m, w.bridge.opts.ClusterID) {
 			continue
 		}
 		if m.Kind.HasContent() {
@@ -263,15 +208,6 @@ func (w *writer) newProducersLocked(b *zmtp.Batch) (all []rfc46.Partition) {
 	return all
 }
 
-// offersRecords reports whether a message is a reason to give its producer a partition. One from another node of the
-// cluster is not: the topic has just been created or deleted.
-func (w *writer) offersRecords(m *rfc46.Message) bool {
-	if d := m.Detail; d != nil && d.Store != "" && (d.Store == w.opts.Store || d.Start > m.Sequence) {
-		return false
-	}
-	return m.Kind.HasContent() || m.Kind == rfc46.Head || m.Kind == rfc46.DirectHead
-}
-
 // knownLocked returns the partition that a message refers to, or nil if it is unknown.
 func (w *writer) knownLocked(m *rfc46.Message) *meshPartition {
 	if p := w.last; p != nil && string(m.Address) == p.Address && string(m.Subject) == p.Subject {
@@ -284,12 +220,8 @@ func (w *writer) knownLocked(m *rfc46.Message) *meshPartition {
 	return p
 }
 
-// admittedLocked reports whether the state machine should see m. It filters out producers that have no partition
-// here.
-func (w *writer) admittedLocked(m *rfc46.Message) bool {
-	if m.Kind == rfc46.StoreHello || m.Kind == rfc46.HeadsEnd || m.Kind == rfc46.Stores {
-		return true
-	}
+// countRejectionLocked counts a message that the state machine has ignored, if its producer is rejected.
+func (w *writer) countRejectionLocked(m *rfc46.Message) {
 	p := w.knownLocked(m)
 	if p == nil && w.bridge.admission.isRejected(rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}) {
 		w.bridge.rejected.Add(1)
@@ -298,7 +230,6 @@ func (w *writer) admittedLocked(m *rfc46.Message) bool {
 		w.bridge.rejected.Add(1)
 		w.bridge.admission.logRejection(p.Partition, errMayNotWrite)
 	}
-	return p != nil && p.isStored()
 }
 
 func (w *writer) subscribed(prefix []byte) {
@@ -344,65 +275,53 @@ func (w *writer) turn() bool {
 	due := slices.AppendSeq(slices.Collect(maps.Keys(w.outcomes)), maps.Keys(w.due.parts))
 	clear(w.due.parts)
 	w.due.Unlock()
-	t := w.drainEffects(due)
+	stored := w.drainEffects(due)
 	for _, p := range due {
 		w.bridge.reader.updateHolding(p)
 	}
 	w.bridge.opts.Members.Save(time.Now(), w.work.Members)
 	w.bridge.reader.SetMembers(w.work.Members)
 	w.node.Publish(w.work.Sends)
-	w.outcomes = w.saver.store(t, w.work.Runs, due)
+	w.outcomes = w.saver.store(&w.work, stored)
 	w.work.Clear()
 	w.storing = mesh.Release(w.storing)
 	return len(w.outcomes) > 0
 }
 
 // drainEffects reports the state of the due partitions, and copies the state machine's effects into w.work, so that it can
-// keep running while they are carried out. It returns the table that they belong to.
-func (w *writer) drainEffects(due []*meshPartition) *table {
+// keep running while they are carried out. It returns the due partitions that this node still stores.
+func (w *writer) drainEffects(due []*meshPartition) (stored []*bridgestate.Partition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, p := range due {
 		if !w.table.has(p) || !p.isStored() {
 			continue
 		}
-		if w.reportCommittedLocked(p); w.outcomes[p] != nil {
-			w.machine.AppendFailed(time.Now(), p.Partition)
+		stored = append(stored, p.state)
+		if w.awaitCommit(p); w.outcomes[p] != nil {
+			w.machine.Resume(time.Now(), p.state)
+		} else {
+			w.machine.Report(time.Now(), p.state)
 		}
 	}
-	w.machine.Tick(time.Now())
-	e := w.machine.Drain()
-	w.work.CopyFrom(e)
-	mesh.LogStalls(w.bridge.opts.Log, e.Stalls)
-	for _, s := range e.Skips {
+	w.machine.Drain(time.Now(), &w.work)
+	mesh.LogStalls(w.bridge.opts.Log, w.work.Stalls)
+	for _, s := range w.work.Skips {
 		w.bridge.opts.Log.Warn("skipping records of a dafka producer that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}
-	w.queueSplitsLocked()
-	w.storing = w.backlog.Take(w.storing)
-	return w.table
-}
-
-// queueSplitsLocked passes on the drained splits, except those that may be about the partition that an address had before.
-func (w *writer) queueSplitsLocked() {
-	for _, s := range w.work.Splits {
-		if w.remapped[s.Partition] {
-			w.machine.AppendFailed(time.Now(), s.Partition)
-		} else {
-			w.bridge.admission.queueSplit(w.table.byPartition[s.Partition], s)
-		}
+	for _, s := range w.work.Retire {
+		w.bridge.admission.queueSplit(partOf(s.Part), s.Split)
 	}
-	clear(w.remapped)
+	w.storing = w.backlog.Take(w.storing)
+	return stored
 }
 
 // resume lets a partition take records again after a split, unless that has retired it.
 func (w *writer) resume(p *meshPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.table.has(p) {
-		w.reportCommittedLocked(p)
-		w.machine.AppendFailed(time.Now(), p.Partition)
-		w.wake.Wake()
-	}
+	w.machine.Resume(time.Now(), p.state)
+	w.wake.Wake()
 }
 
 func (w *writer) lag() uint64 {

@@ -3,59 +3,60 @@ package simulation
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/bridgestate"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 )
 
-// bridge is a store that only appends, and whose Kafka consumers delete each record once they have read it. So only its history
-// tells it what it has had. It serves nothing, so its acknowledgements are changed to release no record.
+// bridge drives the bridge's state machines on a [cluster]. Kafka consumers delete each record once it is committed, so only its
+// history tells the bridge what it has had. It serves nothing, so its acknowledgements are changed to release no record.
 type bridge struct {
-	w       *simulation
+	*cluster
 	clock   func() time.Time
 	node    *node // Nil while it is down.
-	writer  *rfc46.Writer
 	members rfc46.Members
-	logs    map[rfc46.Partition]emptyLog
-	skipped map[rfc46.Partition]rfc46.Ranges // It includes the gaps of retired partitions.
-	got     map[record]bool
-}
 
-// emptyLog is what remains of a Kafka partition.
-type emptyLog struct {
-	end     uint64
-	history rfc46.History
-	gaps    rfc46.Ranges
+	writer *bridgestate.Writer
+	saver  *bridgestate.Saver
+	work   bridgestate.Work
+	parts  []*bridgestate.Partition
+
+	// The requests that await the controller.
+	histories []bridgestate.HistoryChange
+	splits    []bridgestate.Split
 }
 
 const bridgeID = "bridge"
 
 func (w *simulation) addBridge() {
-	w.bridge = &bridge{w: w, clock: w.newClock(), logs: map[rfc46.Partition]emptyLog{}, skipped: map[rfc46.Partition]rfc46.Ranges{}, got: map[record]bool{}}
+	w.bridge = &bridge{cluster: newCluster(w), clock: w.newClock()}
 	w.bridge.start()
 }
 
 func (b *bridge) start() {
 	address := b.w.newID("B")
-	b.writer = rfc46.NewWriter(b.clock(), rfc46.WriterOptions{
-		Address: address, Store: bridgeID, Members: b.members, AppendsOnly: true, Log: b, GapTimeout: gapTimeout, Chunk: 7, HeadRequestInterval: headInterval,
-		History: func(p rfc46.Partition) rfc46.History { return b.logs[p].history },
-	})
-	for _, p := range slices.SortedFunc(maps.Keys(b.logs), rfc46.Partition.Compare) {
-		b.report(p)
-	}
+	b.writer, b.saver = bridgestate.NewWriter(b.clock(), rfc46.WriterOptions{
+		Address: address, Store: bridgeID, Members: b.members, GapTimeout: gapTimeout, Chunk: 7, HeadRequestInterval: headInterval,
+	}), bridgestate.NewSaver()
+	b.parts, b.histories, b.splits = nil, nil, nil
+	b.applyMetadata()
 	reader := rfc46.NewReader(rfc46.ReaderOptions{Address: address, Writer: address, Store: bridgeID})
 	b.node = b.w.newNode("b", address, slices.Concat(rfc46.WriterPrefixes(address), rfc46.PublishedPrefixes(), rfc46.ReaderPrefixes(address)))
 	b.node.subscribed = b.writer.Subscribed
 	b.node.handle = func(m *rfc46.Message, content []byte, from string) {
 		reader.SetMembers(b.members)
 		reader.Handle(m)
-		if b.node.publish(reader.Drain()); string(m.Address) != b.w.publisher.Address {
-			b.writer.Handle(b.clock(), m, bytes.Clone(content), from)
+		b.node.publish(reader.Drain())
+		p := rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}
+		if bridgestate.OffersRecords(m, bridgeID) && p.Address != b.w.publisher.Address && b.admit(p) {
+			b.applyMetadata()
 		}
-		b.turn()
+		if b.writer.Handle(b.clock(), m, bytes.Clone(content), from); !b.w.shouldFail(4) {
+			b.turn()
+		}
 	}
 	b.node.tick = b.turn
 	b.node.runTimers()
@@ -65,66 +66,103 @@ func (b *bridge) stop() {
 	if b.node != nil {
 		b.w.kill(b.node)
 		b.node = nil
+		b.failOver(b.histories)
 	}
 }
 
-func (b *bridge) turn() {
-	if isDue(b.writer.Deadline(), b.clock()) {
-		b.writer.Tick(b.clock())
+// applyMetadata lets the writer store the current partitions, and only those.
+func (b *bridge) applyMetadata() {
+	placed := slices.DeleteFunc(b.placements(), func(at bridgestate.Placement) bool { return at.Role != bridgestate.Current })
+	b.parts = slices.DeleteFunc(b.parts, func(p *bridgestate.Partition) bool {
+		isGone := !slices.Contains(placed, p.Placement)
+		if isGone {
+			b.writer.Remove(p)
+		}
+		return isGone
+	})
+	for _, at := range placed {
+		if !slices.ContainsFunc(b.parts, func(p *bridgestate.Partition) bool { return p.Placement == at }) {
+			l := b.topic(at.Subject).logs[at.Index]
+			p := bridgestate.NewPartition(at, b.leaderEpoch, l, new(atomic.Pointer[bridgestate.Memory]), l.saved)
+			b.parts = append(b.parts, p)
+			b.writer.Add(b.clock(), p)
+		}
 	}
-	out := b.writer.Drain()
-	b.members = out.Members
-	for _, s := range out.Sends {
+}
+
+// turn carries out the effects of the state machines, until they wait for a message, a commit or the controller.
+func (b *bridge) turn() {
+	for isBusy := true; isBusy; {
+		b.writer.Drain(b.clock(), &b.work)
+		b.publish()
+		b.splits = append(b.splits, b.work.Retire...)
+		isBusy = b.store()
+		for _, p := range b.parts {
+			if p.Log.(*kafkaLog).commit() {
+				b.writer.Report(b.clock(), p)
+				isBusy = true
+			}
+		}
+		if len(b.splits) > 0 && !b.w.shouldFail(2) {
+			b.retireAll()
+			isBusy = true
+		}
+	}
+}
+
+func (b *bridge) publish() {
+	b.members = b.work.Members
+	for _, s := range b.work.Sends {
 		if s.Kind == rfc46.Ack {
 			s.Detail.Gaps, s.Detail.AppendsOnly = rfc46.Span(0, s.Sequence+1), false
 		}
 	}
-	b.node.publish(out.Sends)
-	b.w.events["skip"] += len(out.Skips)
-	for _, s := range out.Splits {
+	b.node.publish(b.work.Sends)
+	b.w.events["skip"] += len(b.work.Skips)
+}
+
+// store passes the drained runs through the saver, and reports whether that has had any effect.
+func (b *bridge) store() bool {
+	var response *bridgestate.Response
+	if b.histories != nil && !b.w.shouldFail(2) {
+		response, b.histories = b.saveHistories(b.histories), nil
+	}
+	plan := b.saver.Plan(b.clock(), &b.work, response)
+	var failed []*bridgestate.Partition
+	for _, a := range plan.Appends {
+		if slices.Contains(failed, a.Part) {
+			continue
+		}
+		if run, err := a.Part.Unstored(a.Run); err != nil || !a.Part.Log.(*kafkaLog).append(a.Part, run) {
+			b.saver.AppendFailed(a.Part)
+			failed = append(failed, a.Part)
+		}
+	}
+	changes := b.saver.Request(b.clock(), b.parts)
+	if changes != nil {
+		b.histories = changes
+	}
+	for _, p := range slices.Concat(failed, plan.Dropped) {
+		b.writer.Resume(b.clock(), p)
+	}
+	return len(plan.Appends)+len(plan.Dropped)+len(changes) > 0
+}
+
+func (b *bridge) retireAll() {
+	for _, s := range b.splits {
 		if b.w.events["retirement"]++; !b.w.rolledBack[s.Address] {
-			b.w.fatalf("the bridge retires %+v, which has one branch", s)
+			b.w.fatalf("the bridge retires %+v, which has one branch", s.Split)
 		}
-		delete(b.logs, s.Partition)
-		b.writer.Forget(s.Partition)
+		b.retire(s.Part.Retirement(s.Split))
+		b.applyMetadata()
+		b.writer.Resume(b.clock(), s.Part)
 	}
-	for _, run := range out.Runs {
-		for i, content := range run.Contents {
-			b.got[newRecord(run.Partition, run.First+uint64(i), content)] = true
-		}
-		_, first := run.Origin()
-		l := b.logs[run.Partition]
-		gap := run.GapAfter(max(first, l.end), l.history.IDAt(l.end-1))
-		b.skipped[run.Partition] = b.skipped[run.Partition].Union(gap)
-		b.logs[run.Partition] = emptyLog{run.End(), l.history.Add(run.Epoch, run.End()-1), l.gaps.Union(gap)}
-		b.report(run.Partition)
-	}
-}
-
-func (b *bridge) report(p rfc46.Partition) {
-	b.writer.Stored(b.clock(), p, rfc46.Holding{End: b.logs[p].end, Gaps: b.logs[p].gaps, Tips: b.Holding(p).Tips})
-}
-
-// Holding implements [rfc46.Log].
-func (b *bridge) Holding(p rfc46.Partition) rfc46.Holding {
-	end := b.logs[p].end
-	if e := b.EpochAt(p, end-1); e.ID != 0 {
-		return rfc46.Holding{Start: end - 1, End: end, Tips: []rfc46.Tip{{Epoch: e, Last: end - 1}}}
-	}
-	return rfc46.Holding{Start: end, End: end}
-}
-
-// EpochAt implements [rfc46.Log].
-func (b *bridge) EpochAt(p rfc46.Partition, sequence uint64) rfc46.Epoch {
-	if l := b.logs[p]; sequence+1 == l.end {
-		return rfc46.Epoch{ID: l.history.IDAt(sequence)}
-	}
-	return rfc46.Epoch{}
+	b.splits = nil
 }
 
 func (b *bridge) check(r record) error {
 	if r.Partition != b.w.publisher.Partition && !b.got[r] {
-		return fmt.Errorf("the bridge %s lacks %v, and has %+v", b.node.address, r, b.logs[r.Partition])
+		return fmt.Errorf("the bridge %s lacks %v, and has %v", b.node.address, r, b.topic(r.Subject))
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func TestGapsLoseNoRecord(t *testing.T) {
 		}
 		w.finish()
 	}
-	expectEvents(t, events, "late", "copy of a gap", "retirement")
+	expectEvents(t, events, "late", "copy of a gap", "retirement", "history timeout", "failed append")
 }
 
 // publishToStores lets all producers publish while the consumers and the bridge are down.

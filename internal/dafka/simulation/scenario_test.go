@@ -152,3 +152,49 @@ func TestRetentionDeletesNoOtherBranch(t *testing.T) {
 		})
 	}
 }
+
+// The bridge has deleted its branch of ten records. The store has the other one, whose epoch began earlier by the producer's clock.
+func TestBridgeGetsAnotherBranchAtDeletedOffsets(t *testing.T) {
+	for _, inStore := range []int{4, 9, 10, 15} {
+		w, p, c := newScenario(t, 0)
+		snapshot, clock := p.disk.KillClone(), p.clock
+		publishAfterReboot := func(n int) {
+			p.reboot()
+			for range n {
+				p.publish()
+			}
+			w.runQuietly(headInterval)
+			p.crash()
+		}
+		w.confirmsNothing = true
+		c.stop()
+		w.stores[0].stop()
+		p.clock = func() time.Time { return clock().AddDate(1, 0, 0) }
+		publishAfterReboot(10)
+		had := len(w.bridge.got)
+		w.setBridge(false)
+		w.stores[0].start()
+		p.disk, p.isRolledBack, p.clock = snapshot, true, clock
+		publishAfterReboot(inStore)
+		w.setBridge(true)
+		w.runQuietly(3 * headInterval)
+		for _, r := range w.intactRecords() {
+			w.must(w.bridge.check(r))
+		}
+		if len(w.bridge.got) != len(w.published) || had != len(w.published)-inStore {
+			t.Errorf("of %d records, the bridge has %d at first, and then %d", len(w.published), had, len(w.bridge.got))
+		}
+	}
+}
+
+// A position keeps only a sample of the epochs, so the records of the others must not count as missing.
+func TestRestartAfterManyEpochsCausesNoDuplicate(t *testing.T) {
+	w, p, c := newScenario(t, 0)
+	w.rebootOften(p, manyEpochs)
+	c.restart()
+	w.setBridge(true)
+	w.runQuietly(3 * headInterval)
+	if w.must(w.checkRecords()); w.events["duplicate"]+w.events["branch for the bridge"] > 0 {
+		t.Errorf("of %d records: %v", len(w.published), w.events)
+	}
+}
