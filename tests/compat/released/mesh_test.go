@@ -24,6 +24,8 @@ type mesh struct {
 	dir   string
 	flags []string
 	ctx   context.Context
+	// program runs the commands. It is empty for the binary under test.
+	program string
 }
 
 func newMesh(t *testing.T, dir string) *mesh {
@@ -47,16 +49,23 @@ func (m *mesh) adoptProducer() {
 	}
 }
 
+func (m *mesh) binary() string {
+	if m.program != "" {
+		return m.program
+	}
+	return node.Binary(m.t)
+}
+
 func (m *mesh) args(own []string) []string { return slices.Concat([]string{"dafka"}, own, m.flags) }
 
 func (m *mesh) command(args ...string) *exec.Cmd {
-	return exec.CommandContext(m.ctx, node.Binary(m.t), m.args(args)...)
+	return exec.CommandContext(m.ctx, m.binary(), m.args(args)...)
 }
 
 // start starts a tower or a store, and returns what stops it.
 func (m *mesh) start(args ...string) (stop func()) {
 	m.t.Helper()
-	server := node.StartCommand(m.t, exec.Command(node.Binary(m.t), m.args(args)...))
+	server := node.StartCommand(m.t, exec.Command(m.binary(), m.args(args)...))
 	server.AwaitReady(m.t)
 	return server.Interrupt
 }
