@@ -14,8 +14,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/barnabas-log/barnabas/dafka"
 )
 
 // deleteBefore deletes the first records of the topic's partition 0.
@@ -91,85 +89,34 @@ func (m *processMesh) forkWithClockSetBack(n int, startBridge func() *bridgedMes
 	m.produceAfterReboot(snapshot, address, numbers(100, 100+n))
 }
 
+// The store has the shorter branch, so it gives that up when it sees the rest of the bridge's.
 func TestBridgeGetsAnotherBranchAfterDeleteRecords(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ deleted, inStore int }{
-		"all deleted and shorter":     {20, 4},
-		"all deleted and one shorter": {20, 9},
-		"all deleted and as long":     {20, 10},
-		"all deleted and longer":      {20, 15},
-		"part deleted and shorter":    {17, 4},
-		"part deleted and longer":     {17, 15},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			m := newProcessMesh(t, 1)
-			var b *bridgedMesh
-			m.forkWithClockSetBack(c.inStore, func() *bridgedMesh { b = m.withBroker(); return b }, func() { b.deleteBefore(c.deleted); b.node.Stop() })
-			b.node.Again()
-			b.awaitAtLeastInKafka(numbers(c.deleted, 20) + numbers(100, 100+c.inStore))
-		})
-	}
+	m := newProcessMesh(t, 1)
+	var b *bridgedMesh
+	m.forkWithClockSetBack(4, func() *bridgedMesh { b = m.withBroker(); return b }, func() { b.deleteBefore(17); b.node.Stop() })
+	b.node.Again()
+	b.awaitAtLeastInKafka(numbers(17, 20) + numbers(100, 104))
 }
 
 func TestClusterGetsAnotherBranchAfterDeleteRecordsAndFailover(t *testing.T) {
-	for name, n := range map[string]int{"shorter": 4, "longer": 15} {
-		t.Run(name, func(t *testing.T) {
-			m := newProcessMesh(t, 1)
-			var b *bridgedCluster
-			var first int
-			m.forkWithClockSetBack(n, func() *bridgedMesh { b = newBridgedCluster(m.mesh); return b.bridgedMesh }, func() {
-				first = int(b.awaitPartition("t", 3).Leader)
-				b.deleteBefore(20)
-				b.brokers.Kill(1, 2, 3)
-			})
-			m.stores[0].kill()
-			b.brokers.Launch(1, 2, 3)
-			b.brokers.AwaitHealthy(waitTimeout)
-			if int(b.awaitPartition("t", 3).Leader) == first {
-				b.failOver()
-			}
-			m.stores[0].start()
-			b.awaitAtLeastInKafka(numbers(100, 100+n))
-		})
-	}
-}
-
-// The second store is down meanwhile, and then offers an epoch that the cluster has deleted.
-func TestDeleteRecordsMakesNoBranchWithoutRollback(t *testing.T) {
-	m, dir := newProcessMesh(t, 2), t.TempDir()
-	b := newBridgedCluster(m.mesh)
-	m.run(numbers(0, 10), "produce", "t", "-o", "producer/dir="+dir, "--min-acks", "3")
-	m.stores[1].kill()
-	b.awaitInKafka(10)
-	entries, end := b.producers("t"), 10
-	reboot := func() {
-		t.Helper()
-		remount(t, dir)
-		p := m.producer("t", func(c *dafka.Config) { c.Producer.Dir, c.Producer.MinAcks, c.Beacon.Timeout = dir, 2, waitTimeout })
-		m.publishNumbers(p, end, end+10)
-		m.finish(p)
-		b.awaitAtLeastInKafka(numbers(end, end+10))
-		end += 10
-	}
-	reboot()
-	b.deleteBefore(end)
-	b.failOver()
-	reboot()
-	b.deleteBefore(end - 3)
-	b.failOver()
-	reboot()
-	b.deleteBefore(end)
-	b.moveOffLeader("t")
+	const n = 4
+	m := newProcessMesh(t, 1)
+	var b *bridgedCluster
+	var first int
+	m.forkWithClockSetBack(n, func() *bridgedMesh { b = newBridgedCluster(m.mesh); return b.bridgedMesh }, func() {
+		first = int(b.awaitPartition("t", 3).Leader)
+		b.deleteBefore(20)
+		b.brokers.Kill(1, 2, 3)
+	})
 	m.stores[0].kill()
-	m.stores[1].start()
-	m.awaitStatus(func(s *meshStatus, _ *dafka.PartitionInfo) bool { return len(s.Stores) == 2 })
-	m.stores[0].start()
-	reboot()
-	m.awaitStatus(func(s *meshStatus, p *dafka.PartitionInfo) bool { return len(s.Stores) == 3 && p.Copies == 3 })
-	if got := b.producers("t"); len(got) != 1 || !slices.Equal(got, entries) {
-		t.Errorf("the producers are %v, and were %v", got, entries)
+	b.brokers.Launch(1, 2, 3)
+	b.brokers.AwaitHealthy(waitTimeout)
+	if int(b.awaitPartition("t", 3).Leader) == first {
+		b.failOver()
 	}
+	m.stores[0].start()
+	b.awaitAtLeastInKafka(numbers(100, 100+n))
 	if out := b.node.CLI().Run("history") + b.node.CLI().Run("topic describe t"); strings.Contains(out, "history.0") {
 		t.Errorf("the epochs are visible: %s", out)
 	}

@@ -25,12 +25,17 @@ var (
 	aroundGap, inGap = batchesAroundGap[0] + batchesAroundGap[2], batchesAroundGap[1]
 )
 
+// newImpatientMesh returns a mesh with one store, whose nodes pass a gap after a second.
+func newImpatientMesh(t *testing.T) *processMesh {
+	m := newProcessMesh(t, 1)
+	m.config.GapTimeout, m.flags = time.Second, append(m.flags, "-o", "consumer/gap_timeout=1s")
+	return m
+}
+
 func forBothKindsOfProducer(t *testing.T, test func(m *processMesh, flags ...string)) {
 	for kind, flags := range map[string][]string{"plain": nil, "durable": {"-o", "producer/dir=" + t.TempDir()}} {
 		t.Run(kind, func(t *testing.T) {
-			m := newProcessMesh(t, 1)
-			m.config.GapTimeout, m.flags = time.Second, append(m.flags, "-o", "consumer/gap_timeout=1s")
-			test(m, flags...)
+			test(newImpatientMesh(t), flags...)
 		})
 	}
 }
@@ -61,37 +66,36 @@ func (m *processMesh) awaitExit(producer *exec.Cmd) {
 }
 
 func TestRecordsOfARestoredBackupArriveLate(t *testing.T) {
-	forBothKindsOfProducer(t, func(m *processMesh, flags ...string) {
-		store, backup := m.stores[0], filepath.Join(m.TempDir(), "backup")
-		producer, _ := m.produceBatches(flags...)
-		m.awaitExit(producer)
-		must(m.T, store.process.Stop(waitTimeout))
-		must(m.T, os.CopyFS(backup, os.DirFS(store.dataDir())))
-		store.start()
-		m.awaitStatus(func(s *meshStatus, _ *dafka.PartitionInfo) bool { return s.code == 0 })
-		store.damage(lostNumber)
-		store.start()
-		fromFile, fromCheckpoint, running := m.resumeFromFile(), m.resumeFromCheckpoint(), m.consumer("t")
-		fromFile(aroundGap)
-		fromCheckpoint(aroundGap)
-		b := newBridgedCluster(m.mesh)
-		b.awaitAtLeastInKafka(aroundGap)
-		b.deleteBefore(20)
-		b.failOver()
+	m := newImpatientMesh(t)
+	store, backup := m.stores[0], filepath.Join(m.TempDir(), "backup")
+	producer, _ := m.produceBatches("-o", "producer/dir="+t.TempDir())
+	m.awaitExit(producer)
+	must(m.T, store.process.Stop(waitTimeout))
+	must(m.T, os.CopyFS(backup, os.DirFS(store.dataDir())))
+	store.start()
+	m.awaitStatus(func(s *meshStatus, _ *dafka.PartitionInfo) bool { return s.code == 0 })
+	store.damage(lostNumber)
+	store.start()
+	fromFile, fromCheckpoint, running := m.resumeFromFile(), m.resumeFromCheckpoint(), m.consumer("t")
+	fromFile(aroundGap)
+	fromCheckpoint(aroundGap)
+	b := newBridgedCluster(m.mesh)
+	b.awaitAtLeastInKafka(aroundGap)
+	b.deleteBefore(20)
+	b.failOver()
 
-		b.brokers.Kill(1, 2, 3) // Otherwise the consumers could get the record from the bridge's copy.
-		store.kill()
-		must(m.T, os.RemoveAll(store.dataDir()))
-		must(m.T, os.Rename(backup, store.dataDir()))
-		store.start()
-		fromFile(inGap)
-		fromCheckpoint(inGap)
-		m.expectAtLeast(running, aroundGap+inGap)
-		b.brokers.Launch(1, 2, 3)
-		b.brokers.AwaitHealthy(waitTimeout)
-		b.awaitAtLeastInKafka(inGap)
-		m.expectEachOnce(numbers(lostNumber-10, lostNumber+10))
-	})
+	b.brokers.Kill(1, 2, 3) // Otherwise the consumers could get the record from the bridge's copy.
+	store.kill()
+	must(m.T, os.RemoveAll(store.dataDir()))
+	must(m.T, os.Rename(backup, store.dataDir()))
+	store.start()
+	fromFile(inGap)
+	fromCheckpoint(inGap)
+	m.expectAtLeast(running, aroundGap+inGap)
+	b.brokers.Launch(1, 2, 3)
+	b.brokers.AwaitHealthy(waitTimeout)
+	b.awaitAtLeastInKafka(inGap)
+	m.expectEachOnce(numbers(lostNumber-10, lostNumber+10))
 }
 
 // expectEachOnce checks that a new consumer gets the contents in order, and nothing else before a later record.

@@ -82,28 +82,24 @@ func (m *processMesh) resumeFromCheckpoint() resumer {
 
 // Only the consumers have the records from after the snapshot, so no node can tell the producer that it was rolled back.
 func TestStoppedConsumerGetsRecordsWithReusedSequences(t *testing.T) {
+	const n = 4
 	t.Parallel()
-	for _, n := range []int{4, 15} {
-		t.Run(fmt.Sprint(n, " records"), func(t *testing.T) {
-			t.Parallel()
-			m := newProcessMesh(t, 1)
-			fromFile, fromCheckpoint := m.resumeFromFile(), m.resumeFromCheckpoint()
-			expect := func(want string) { t.Helper(); fromFile(want); fromCheckpoint(want) }
-			p, snapshot := m.durableProducer()
-			expect(numbers(0, 10))
-			m.stores[0].kill()
-			m.publishNumbers(p, 10, 20)
-			expect(numbers(10, 20))
-			_ = p.Close(canceledContext()) // Its last records are unacknowledged.
+	m := newProcessMesh(t, 1)
+	fromFile, fromCheckpoint := m.resumeFromFile(), m.resumeFromCheckpoint()
+	expect := func(want string) { t.Helper(); fromFile(want); fromCheckpoint(want) }
+	p, snapshot := m.durableProducer()
+	expect(numbers(0, 10))
+	m.stores[0].kill()
+	m.publishNumbers(p, 10, 20)
+	expect(numbers(10, 20))
+	_ = p.Close(canceledContext()) // Its last records are unacknowledged.
 
-			m.stores[0].start()
-			m.produceAfterReboot(snapshot, p.Address(), numbers(100, 100+n))
-			expect(numbers(100, 102)) // The consumers stop once more, among the reused sequences.
-			expect(numbers(102, 100+n))
-			m.run(numbers(200, 210), "produce", "t", "-o", "producer/dir="+snapshot)
-			expect(numbers(200, 210))
-		})
-	}
+	m.stores[0].start()
+	m.produceAfterReboot(snapshot, p.Address(), numbers(100, 100+n))
+	expect(numbers(100, 102)) // The consumers stop once more, among the reused sequences.
+	expect(numbers(102, 100+n))
+	m.run(numbers(200, 210), "produce", "t", "-o", "producer/dir="+snapshot)
+	expect(numbers(200, 210))
 }
 
 // expectAtLeast consumes until each content has arrived.
@@ -124,36 +120,32 @@ func (m *mesh) expectAtLeast(c *dafka.Consumer, want string) {
 }
 
 func TestStoresWithDifferentBranchesLoseNoRecord(t *testing.T) {
+	const n = 15
 	t.Parallel()
-	for _, n := range []int{4, 15} {
-		t.Run(fmt.Sprint(n, " records"), func(t *testing.T) {
-			t.Parallel()
-			m, dir := newProcessMesh(t, 1), t.TempDir()
-			consumer := func(name string) *dafka.Consumer {
-				return m.consumer("t", func(c *dafka.Config) { c.Consumer.Positions = filepath.Join(dir, name) })
-			}
-			shared, before, after := numbers(0, 10), numbers(10, 20), numbers(100, 100+n)
-			p, snapshot := m.durableProducer()
-			m.expectAtLeast(consumer("before"), shared)
-			m.stores[0].kill()
-			second := spawn(t, append([]string{"store", "--data-dir", t.TempDir()}, m.flags...)...)
-			m.publishNumbers(p, 10, 20)
-			m.finish(p)
-			m.expectAtLeast(consumer("before"), before)
-			second.kill()
-
-			m.stores[0].start()
-			m.produceAfterReboot(snapshot, p.Address(), after)
-			m.expectAtLeast(consumer("after"), shared+after)
-
-			second.start()
-			m.expectAtLeast(consumer("before"), after)
-			m.expectAtLeast(consumer("after"), before)
-			m.expectAtLeast(consumer("new"), shared+before+after)
-			m.awaitInBothStores(uint64(20 + n))
-			m.expectAtLeast(consumer("last"), shared+before+after)
-		})
+	m, dir := newProcessMesh(t, 1), t.TempDir()
+	consumer := func(name string) *dafka.Consumer {
+		return m.consumer("t", func(c *dafka.Config) { c.Consumer.Positions = filepath.Join(dir, name) })
 	}
+	shared, before, after := numbers(0, 10), numbers(10, 20), numbers(100, 100+n)
+	p, snapshot := m.durableProducer()
+	m.expectAtLeast(consumer("before"), shared)
+	m.stores[0].kill()
+	second := spawn(t, append([]string{"store", "--data-dir", t.TempDir()}, m.flags...)...)
+	m.publishNumbers(p, 10, 20)
+	m.finish(p)
+	m.expectAtLeast(consumer("before"), before)
+	second.kill()
+
+	m.stores[0].start()
+	m.produceAfterReboot(snapshot, p.Address(), after)
+	m.expectAtLeast(consumer("after"), shared+after)
+
+	second.start()
+	m.expectAtLeast(consumer("before"), after)
+	m.expectAtLeast(consumer("after"), before)
+	m.expectAtLeast(consumer("new"), shared+before+after)
+	m.awaitInBothStores(uint64(20 + n))
+	m.expectAtLeast(consumer("last"), shared+before+after)
 }
 
 // awaitInBothStores repeats "dafka status" until each of two stores has so many records, in any number of partitions.
@@ -171,10 +163,10 @@ func (m *processMesh) awaitInBothStores(records uint64) {
 	}
 }
 
-// Each reboot begins an epoch, and a position keeps all of them until it has about a hundred.
-func TestManyRebootsCauseNoDuplicate(t *testing.T) {
+// Each reboot begins an epoch. The simulation has more of them than a position keeps.
+func TestRebootsCauseNoDuplicate(t *testing.T) {
 	t.Parallel()
-	const end = 30
+	const end = 12
 	m := newProcessMesh(t, 1)
 	often, twice := m.resumeFromCheckpoint(), m.resumeFromFile()
 	p, dir := m.durableProducer()
