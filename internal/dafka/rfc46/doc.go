@@ -19,7 +19,7 @@
 // driver drains them. The driver serializes access with one goroutine or lock per state machine, and calls Tick at
 // Deadline.
 //
-// Improvements over the C implementation, and their effect on C nodes:
+// # Improvements over the C implementation
 //
 //   - An unanswered fetch is retried with backoff, and the next chunk is requested immediately. C fetches once per
 //     HEAD.
@@ -40,4 +40,26 @@
 //   - Nodes know the [Members] of the mesh, so they can tell a store that is down from lost records.
 //   - Consumers and bridges remember their [Gaps], and get the records late if a store offers them.
 //   - Records have an [Epoch], so nodes notice sequence numbers that were used twice, and keep both records.
+//
+// # Limits of a mesh with C nodes
+//
+//   - A Barnabas store decides where a consumer starts in a C producer's partition, by when the records arrived. If the consumer
+//     has met no such store (a new one waits a second for that), or none responds for seven seconds, it starts at the first record
+//     that it hears of, as in C. [AfterLatest] then leaves out a record that it hears of through a HEAD.
+//   - With only C stores, or with producer/min_acks=-1, a rebooted durable producer's own clock tells the age of its earlier records.
+//   - A consumer that does not start from the beginning ignores a partition that only C stores name.
+//   - A C producer, like one of release 0.8.0, takes an acknowledgement to cover all earlier records.
+//   - A C store notices no rolled-back producer that has caught up with it. A node that got the old records from a C store misses
+//     the new ones with the same sequence numbers.
+//   - A running C producer creates a deleted topic again. Its deleted records then return from C stores and those of release 0.8.0.
+//   - "dafka status" counts a C store's copies, but never as verified.
+//
+// # Known problems of zeromq/dafka at commit c2dc88d
+//
+//   - A producer returns wrong contents when asked to resend any record after its first 256. A store asks for that if it starts
+//     late or was down. Consumers cannot detect this, and stores keep the wrong contents.
+//   - Catching up on a producer that has gone stops after 100,001 records, unless a Barnabas store serves them.
+//   - A new store replicates only from active producers.
+//   - Rarely, a consumer misses a producer that exits at once, because it asks only once.
+//   - dafka_console_producer often hangs although its records are stored. It waits for a node that has gone, or for a lost ACK.
 package rfc46
