@@ -49,7 +49,7 @@ long-model: $(REPORT)
 # The state machines that decide about records, leaders and rights. The skipped tests turn off rules themselves, or are too
 # long to run for each mutant. The order of a map can let a mutant through, so the score need not be 100%.
 MUTATED = security/acl replication/isr storage/producerstate kraft/nodehealth kraft/election kraft/controller kraft/raft \
-	membership/serving coordinator/txn
+	membership/serving coordinator/txn storage/commitlog/gaps
 MUTATE_FLAGS_kraft/controller = -only '^(acls|alterpartition|brokerchanges|elections|failover|handover|liveness|logreports|partitionupdate|restartloss|storage|verdicts)\.go'
 MUTATE_WITH_kraft/nodehealth  = internal/kraft/controller
 long-mutants:

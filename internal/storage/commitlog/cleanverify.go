@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -20,16 +21,18 @@ func (p *cleanPass) checkKnownDamage() error {
 // compaction, such damage would be indistinguishable from the gaps that the cleaner leaves.
 func (p *cleanPass) checkSegment(s *segment, m segmentSummary) error {
 	next := p.endOf(s)
-	_, missing, err := p.l.missingTail(s, s.size, m, next, p.cleanedTo)
+	facts := p.l.facts()
+	facts.CleanedTo = max(facts.CleanedTo, p.cleanedTo)
+	gap, err := p.l.gapAfter(s, facts, m.facts(s.base, s.size, next))
 	if err != nil {
 		return err
 	}
 	switch {
-	case missing:
-		err = errMissing
+	case gap.Verdict == gaps.Lost:
+		err = missingError(gap)
 	case m.end > next:
 		err = errInvalidHeader
-	case !p.l.matchesRecord(s, s.size, m):
+	case !facts.Matches(s.base, s.size, m.offsetSum):
 		err = errOffsetSum
 	default:
 		return nil
@@ -38,8 +41,8 @@ func (p *cleanPass) checkSegment(s *segment, m segmentSummary) error {
 }
 
 // record returns the segment record for the writer's result: the new segment, or the original if nothing changed.
-func (w *cleanWriter) record(next model.Offset) segmentRecord {
-	return segmentRecord{Base: w.base, Size: w.segment.size, Next: next, OffsetSum: w.summary.offsetSum}
+func (w *cleanWriter) record(next model.Offset) gaps.Record {
+	return gaps.Record{Base: w.base, Size: w.segment.size, Next: next, OffsetSum: w.summary.offsetSum}
 }
 
 // storeLastRecords stores the segment records that are still pending at the end of a pass. They describe the segments

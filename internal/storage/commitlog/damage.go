@@ -6,7 +6,6 @@ import (
 	"hash/crc32"
 	"io"
 	"path/filepath"
-	"slices"
 	"sort"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -138,79 +137,14 @@ func showsCompaction(b record.Batch, previousEnd model.Offset) bool {
 	return b.BaseOffset() > previousEnd || b.Count() <= b.LastOffsetDelta() || b.HasDeleteHorizon()
 }
 
-// missingTail decides whether records are missing between the intact batches of a sealed segment and the next
-// segment, and returns the first missing offset.
-//
-// Only the cleaner and [Log.skipTo] leave a gap there, and they store a segment record for it. Kafka and earlier
-// Barnabas releases store none. Until [scrubRecords] has made up for that, an unrecorded gap is accepted in a segment that
-// was evidently compacted, unless this log has itself fetched the segment, or its indexes still refer to the missing batches.
-func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleanedTo model.Offset) (from model.Offset, missing bool, err error) {
-	if m.end >= next || next <= l.Start() || size == 0 && l.beganAfterWideGap(s.base, next) {
-		return 0, false, nil
-	}
-	state := l.state.Load()
-	// If an earlier segment's record covers this range, s is an original that a crash during a swap left behind.
-	// Compaction removed all its records, so nothing is missing.
-	if slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return r.Base < s.base && r.Next >= next }) {
-		return 0, false, nil
-	}
-	if r, recordedSize, ok := state.segment(s.base, size); ok {
-		return r.Next, r.Next < next, nil
-	} else if recordedSize >= 0 {
-		return m.end, true, nil
-	}
-	if slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return !r.Pending && r.Base >= m.end && r.Base < next }) {
-		return m.end, true, nil // The record has outlived its segment.
-	}
-	if state.isContiguousAt(s.base) && size > 0 {
-		return m.end, true, nil
-	}
-	// A compaction pass stores a segment record for every segment that it covers. If no later segment has a record, the
-	// cleaner checkpoint is therefore not accepted as the reason for a gap: the log's directory may be older than that
-	// checkpoint. This applies only to a replicated log, where another replica can show whether anything is missing.
-	afterRecords := l.replicated && len(state.Segments) > 0 &&
-		!slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return r.Base > s.base })
-	// A mirrored log has the offset gaps of its source, so gaps do not prove that it was compacted here. If such a log
-	// can be repaired from a replica, only its segment records count as proof. Without a replica the gaps still count,
-	// because in a backup the segment records may be older than a compaction.
-	looksCleaned := m.compacted && !(l.mirrored && l.replicated) || isTooWide(s.base, next)
-	neverCleaned := afterRecords || s.base >= max(cleanedTo, l.cleanedAtOpen)
-	if !looksCleaned && size > 0 && neverCleaned {
-		return m.end, true, nil
-	}
-	offsets, times, _, err := l.readIndexes(s)
-	beyond := slices.ContainsFunc(offsets, func(e IndexEntry) bool { return e.Position >= size }) ||
-		slices.ContainsFunc(times, func(e TimeEntry) bool { return e.Offset >= m.end })
-	return m.end, beyond, err
-}
-
-// matchesRecord reports whether the batches of a sealed segment agree with its segment record, if it has one.
-func (l *Log) matchesRecord(s *segment, size int64, m segmentSummary) bool {
-	if r, _, ok := l.state.Load().segment(s.base, size); ok {
-		return r.OffsetSum == m.offsetSum
-	}
-	return !l.isOtherVersion(s, size)
-}
-
-// isOtherVersion reports whether a sealed segment's file may be an older version, from before a compaction, because its
-// size differs from the recorded size. None of its batches can then be used: it may hold records whose tombstones or
-// abort markers are gone.
-//
-// A file that is too small may instead be the right version with its end missing. If there is no other replica to repair
-// it from, isOtherVersion assumes that and reports false.
-func (l *Log) isOtherVersion(s *segment, fileSize int64) bool {
-	_, recordedSize, ok := l.state.Load().segment(s.base, fileSize)
-	return !ok && recordedSize >= 0 && (fileSize > recordedSize || l.replicated)
-}
-
 // wasOverwritten reports whether a segment's file was replaced with another version while the log was open. size is the
-// size that the log expects. See isOtherVersion.
+// size that the log expects. See [gaps.Log.IsOtherVersion].
 func (l *Log) wasOverwritten(s *segment, file vfs.File, size int64) bool {
-	if len(l.state.Load().Segments) == 0 {
+	if !l.state.Load().HasRecords() {
 		return false
 	}
 	fileSize, err := file.Size()
-	return err == nil && fileSize != size && l.isOtherVersion(s, fileSize)
+	return err == nil && fileSize != size && l.facts().IsOtherVersion(s.base, fileSize)
 }
 
 // readIndexes returns all entries of a segment's offset index and time index. If one of them is not entirely readable, it

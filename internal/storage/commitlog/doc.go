@@ -33,7 +33,8 @@
 // ReadVerified and a Scrubber find corrupt, unreadable and missing batches, Damaged lists them, and a Repairer replaces them
 // with batches that the caller fetches from another replica. Damage does not take the log offline, or keep it from opening;
 // see planRecovery. The exception is a read error in the range that Open recovers, which must not be mistaken for a torn
-// write. What Kafka's files lack is in StateFile, and records are removed only with a Reason.
+// write. What Kafka's files lack is in StateFile, and records are removed only with a Reason. The package gaps
+// decides whether missing offsets were compacted or lost.
 //
 // # Disk scheduling
 //
@@ -50,6 +51,10 @@
 // lock. Bytes below the published size change only by truncation, which removes only records that no consumer may
 // have seen. An index that the reader opens by name afterwards may belong to a replacement segment, in which case
 // the reader retries.
+//
+// The cleaner, the scrubber and the repairer stay in this package, because a view that only lists, reads and swaps segments
+// would have to export `removal`. A repair in place holds it from checking that no truncation has happened until its write is
+// synced, and a scrub from the same check until its segment records are stored. Neither is a swap.
 //
 // A log has no goroutine and no timer, and an idle log has no open file (see Idle). Files limits the open segment
 // files across all logs, and closes some when the process runs out of descriptors.

@@ -56,11 +56,12 @@ func (l *Log) recordTruncation(t truncation, aborted []AbortedTxn) error {
 		s.Truncations = slices.DeleteFunc(s.Truncations, func(t truncation) bool { return t.Generation <= l.generationAtOpen })
 		s.Truncations = addTruncation(s.Truncations, t)
 		if t.Restart {
-			s.Start, s.Segments, s.TxnsEnd, s.TxnSums = 0, nil, 0, nil
+			s.Start, s.TxnsEnd, s.TxnSums = 0, 0, nil
+			s.NoteRestart()
 			return
 		}
 		s.Start = min(s.Start, t.Offset)
-		s.Segments = slices.DeleteFunc(s.Segments, func(r segmentRecord) bool { return r.Next >= t.Offset || r.Base >= t.Segment })
+		s.NoteTruncation(t.Offset, t.Segment)
 		if t.Offset < s.TxnsEnd {
 			s.TxnsEnd, s.TxnSums = t.Offset, slices.DeleteFunc(s.TxnSums, func(x txnSum) bool { return x.Base > t.Segment })
 			s.setTxnSum(t.Segment, aborted)

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -72,14 +73,12 @@ func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
 	if err := o.adoptListing(ls); err != nil {
 		return err
 	}
-	if s := o.state.Load(); s.hasPendingRecords() || o.given.WrittenByKafka {
-		s.settleRecords(o.segmentSizes(), o.given.WrittenByKafka)
-	}
+	o.state.Load().NoteOpened(o.segmentSizes(), o.given.WrittenByKafka)
 	o.storedStart, o.mu.start = t.start, max(t.start, o.state.Load().Start)
-	if p, lost, err := o.findLostPrefix(retired); err != nil {
+	if gap, err := o.gapBeforeFirst(retired); err != nil {
 		return err
-	} else if lost && !o.beganAfterWideGap(p.start, p.first) {
-		r.problem(FileName(p.first, logSuffix), 0, "offsets %d to %d are missing before the first segment", p.start, p.first-1)
+	} else if gap.Verdict == gaps.Lost {
+		r.problem(FileName(gap.To, logSuffix), 0, "offsets %d to %d are missing before the first segment", gap.From, gap.To-1)
 	}
 	// Records below held must exist. Those from held on were never acknowledged, so a power failure may have removed them.
 	held := max(t.durable, o.given.HighWatermark)
@@ -109,22 +108,18 @@ func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
 		case !whole: // The report already lists this segment's damage, or the segment was created after Verify ran.
 		case i+1 == len(o.mu.segments):
 			checkRecovered(s.base, s.size, summary.end, held)
-		case !o.matchesRecord(s, s.size, summary):
+		case !o.facts().Matches(s.base, s.size, summary.offsetSum):
 			r.problem(FileName(s.base, logSuffix), 0, "%w", errOffsetSum)
 		default:
-			next := o.mu.segments[i+1].base
-			from, missing, err := o.missingTail(s, s.size, summary, next, 0)
-			if err != nil {
+			facts := summary.facts(s.base, s.size, o.mu.segments[i+1].base)
+			facts.IsRecovered = v.startOf(i) >= 0 || !t.point.IsZero() && s.base == t.point.Segment
+			switch gap, err := o.gapAfter(s, o.facts(), facts); {
+			case err != nil:
 				return err
-			}
-			switch {
-			case !missing:
-			case o.given.WrittenByKafka || v.startOf(i) < 0 && s.base != t.point.Segment:
-				// Open does not look for gaps in a copied directory or below the recovery point, so the journal would
-				// not fill this one. A read or the scrubber would find it later.
-				report(s.base, s.size, from, next)
-			default:
-				checkRecovered(s.base, s.size, from, next)
+			case gap.Reason == gaps.Unsynced:
+				checkRecovered(s.base, s.size, gap.From, gap.To)
+			case gap.Verdict == gaps.Lost: // Open leaves this gap to a read or the scrubber, so the journal does not fill it.
+				report(s.base, s.size, gap.From, gap.To)
 			}
 		}
 	}

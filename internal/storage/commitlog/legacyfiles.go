@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/barnabas-log/barnabas/internal/lib/invariant"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -89,10 +90,10 @@ func parseCompactionFile(b []byte, s *state) bool {
 	if _, err := fmt.Fscanf(in, "0\n%d\n%d\n", &removedEnd, &n); err != nil {
 		return false
 	}
-	var records []segmentRecord
+	var records []gaps.Record
 	for range n {
 		// The legacy file does not say whether the last swap was completed, so every record counts as pending.
-		r := segmentRecord{Pending: true}
+		r := gaps.Record{Pending: true}
 		if _, err := fmt.Fscanf(in, "%d %d %d %d\n", &r.Base, &r.Size, &r.Next, &r.OffsetSum); err != nil {
 			return false
 		}

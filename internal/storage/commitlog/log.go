@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/invariant"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -378,12 +379,12 @@ func (l *Log) segmentFor(n int64, in appendInfo) (*segment, error) {
 	if in.end-1-in.first > maxRelative {
 		return nil, errInvalidHeader // The append spans more offsets than one segment can hold.
 	}
-	if s.size > 0 && (isTooWide(s.base, in.end-1) || l.mustRoll(s, n, in.maxTime)) {
+	if s.size > 0 && (gaps.IsTooWide(s.base, in.end-1) || l.mustRoll(s, n, in.maxTime)) {
 		if err := l.rollTo(l.End()); err != nil {
 			return nil, err
 		}
 	}
-	if isTooWide(l.active().base, in.end-1) {
+	if gaps.IsTooWide(l.active().base, in.end-1) {
 		if err := l.skipTo(in.first, in.maxTime); err != nil {
 			return nil, err
 		}

@@ -72,6 +72,20 @@ func TestVerifyReportsGapThatJournalDoesNotFill(t *testing.T) {
 	}
 }
 
+// Below the recovery point, an empty segment without indexes may be the work of Kafka's cleaner. Above it, Open ends the log there.
+func TestVerifyReportsEmptiedSegmentAboveRecoveryPoint(t *testing.T) {
+	s := plainLog(t)
+	s.remove(t, 8)
+	if err := vfs.WriteFile(s.fs, "/d/"+FileName(8, logSuffix), nil); err != nil {
+		t.Fatal(err)
+	}
+	opts := Options{HighWatermark: 32}
+	r, err := VerifyComplete(s.fs, "/d", opts)
+	if l := mustOpen(t, s.fs, opts); err != nil || len(r.Problems) != 1 || !l.Lost() {
+		t.Errorf("VerifyComplete returns %v, %v; the log ends at %d", r, err, l.End())
+	}
+}
+
 // The snapshot was the only record of the transactions that began in the uploaded segments.
 func TestVerifyReportsLostSnapshotOfTieredLogWithoutSegments(t *testing.T) {
 	fs := durableDir(t)

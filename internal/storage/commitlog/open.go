@@ -111,10 +111,8 @@ func (o *opener) openSegments(ls dirListing) (err error) {
 	// compacted the log without updating the records.
 	sizes := o.segmentSizes()
 	if err := o.updateState(func(s *state) {
-		if s.hasPendingRecords() || o.given.WrittenByKafka {
-			s.settleRecords(sizes, o.given.WrittenByKafka)
-		}
-		s.dropRefutedRecords(o.mu.segments)
+		s.NoteOpened(sizes, o.given.WrittenByKafka)
+		s.DropRefuted(sizes)
 	}); err != nil {
 		return err
 	}

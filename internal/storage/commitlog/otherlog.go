@@ -40,7 +40,7 @@ func (o *opener) ownStart() model.Offset {
 func (o *opener) checkStoredStart() error {
 	start := o.ownStart()
 	if start < o.storedStart {
-		trimmedByKafka, _ := o.startOfEpochFile() // An unreadable file confirms nothing.
+		trimmedByKafka, _, _ := o.startOfEpochFile() // An unreadable file confirms nothing.
 		start = max(start, trimmedByKafka)
 	}
 	switch point := cmp.Or(o.given.RecoveryPoint, o.given.CopiedPoint); {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -25,8 +26,6 @@ type finding struct {
 	firstEpoch model.Epoch
 	// continuesPoint is set if an intact batch begins at the position and the offset of the recovery point.
 	continuesPoint bool
-	// gapExplained is set if the next segment need not begin at end, because compaction may have left a gap.
-	gapExplained bool
 	// unconfirmed is set if an offset gap precedes the last batch, and nothing shows that the gap is real and not a
 	// damaged base offset.
 	unconfirmed bool
@@ -34,6 +33,8 @@ type finding struct {
 
 // evidence is the input of planRecovery.
 type evidence struct {
+	// log has no start offset, because the stored one may be another log's.
+	log      gaps.Log
 	segments []finding
 	// durable is an offset below which all records were once synced. No hole below it is a torn write.
 	durable model.Offset
@@ -100,7 +101,7 @@ func planRecovery(e evidence) (p plan) {
 		if next < len(e.segments) && e.segments[next].base >= s.end {
 			nextBase = e.segments[next].base
 		}
-		for _, h := range s.holesBefore(nextBase) {
+		for _, h := range s.holesBefore(nextBase, &e.log) {
 			if !p.decide(e, i, h) {
 				return p
 			}
@@ -124,12 +125,17 @@ func (f finding) isWithin(end model.Offset) bool {
 	return f.size > 0 && f.base < end && f.end >= 0 && f.end <= end && len(f.holes) == 0
 }
 
-// holesBefore returns the segment's holes, including the offsets that are missing before the next segment.
-func (f finding) holesBefore(nextBase model.Offset) []hole {
+func (f finding) facts(nextBase model.Offset) gaps.Segment {
+	return gaps.Segment{Base: f.base, End: f.end, Next: nextBase, Size: f.size, IsRecovered: true}
+}
+
+// holesBefore returns the segment's holes, including a gap before the next segment that a power failure may have left. Any
+// other loss there is left to the scrubber, because it must not end the log.
+func (f finding) holesBefore(nextBase model.Offset, log *gaps.Log) []hole {
 	holes := slices.Clone(f.holes)
 	if n := len(holes); n > 0 && holes[n-1].To < 0 {
 		holes[n-1].To = nextBase
-	} else if f.end >= 0 && f.end < nextBase && !f.gapExplained {
+	} else if f.end >= 0 && log.After(f.facts(nextBase)).Reason == gaps.Unsynced {
 		holes = append(holes, hole{DamagedRange: DamagedRange{f.base, f.end, nextBase, f.size, f.size, errMissing}, torn: true})
 	}
 	return holes

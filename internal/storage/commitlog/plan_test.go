@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -49,7 +50,7 @@ func TestPlanRecovery(t *testing.T) {
 		"journal lacks synced records": {evidence{segments: one(10, gap(3, 6, torn)), durable: 9, journal: journal(0, 5)}, "keep 3-6"},
 		"short segment, never synced":  {evidence{segments: then(short, 10, 11)}, "cut at 8: damage or lost records"},
 		"short segment, once synced":   {evidence{segments: then(short, 10, 11), durable: 11}, "keep 8-10"},
-		"compacted segment":            {evidence{segments: then(finding{size: 800, end: 8, gapExplained: true}, 10, 11)}, ""},
+		"compacted segment":            {evidence{log: gaps.Log{IsForeign: true}, segments: then(finding{size: 800, end: 8}, 10, 11)}, ""},
 		"copy during a compaction":     {evidence{segments: then(short, 5, 8)}, "drop segment 1"},
 		"overlapping segment":          {evidence{segments: then(short, 5, 9)}, "cut at 8: damage or lost records"},
 		"unconfirmed last batch":       {evidence{segments: []finding{{size: 800, end: 99, unconfirmed: true}}}, "unsure"},

@@ -26,7 +26,7 @@ func OpenReadOnly(fsys vfs.FS, dir string) (*Log, error) {
 	if err != nil {
 		return nil, l.wrap("open", err)
 	}
-	state.settleRecords(l.segmentSizes(), true) // The state may have been copied before or after the segments.
+	state.NoteOpened(l.segmentSizes(), true) // The state may have been copied before or after the segments.
 	// A copy of a running broker's directory may end with an incomplete batch.
 	end, err := o.readEnd(l.active())
 	l.mu.start, l.mu.end = ls.logs[0], max(end, l.active().base)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -194,12 +195,11 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 	case health.tailAccepted:
 		return v, nil
 	}
-	if _, missing, err := l.missingTail(r.segment, r.size, segmentSummary{end: next}, r.end, 0); err != nil {
-		return v, err
-	} else if missing {
-		return bad(r.size, errMissing)
+	gap, err := l.gapAfter(r.segment, l.facts(), gaps.Segment{Base: r.base, End: next, Next: r.end, Size: r.size})
+	if err == nil && gap.Verdict == gaps.Lost {
+		return bad(r.size, missingError(gap))
 	}
-	return v, nil
+	return v, err
 }
 
 // verify verifies the checksum of the batch at a position.

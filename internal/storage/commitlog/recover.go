@@ -210,12 +210,11 @@ func (o *opener) adoptSegment(v *survey, i int, holes []DamagedRange) error {
 	// above the recovery point. Only the old indexes show that the segment had records, and they are about to be
 	// rebuilt. Store a segment record, so that later checks still detect the loss.
 	if s.size == 0 && len(s.health.damage) > 0 && !o.recoveryPoint.IsZero() {
-		emptied := segmentRecord{Base: s.base, Next: s.base}
-		if err := o.updateState(func(x *state) { x.Segments = append(x.Segments, emptied) }); err != nil {
+		if err := o.updateState(func(x *state) { x.NotePlaceholder(s.base) }); err != nil {
 			return err
 		}
 	}
-	if sealed && o.isOtherVersion(s, s.size) {
+	if sealed && o.facts().IsOtherVersion(s.base, s.size) {
 		s.health.damage = []DamagedRange{{s.base, s.base, o.mu.segments[i+1].base, 0, s.size, errOffsetSum}}
 		o.markSuspect(s, errOffsetSum)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -567,7 +568,7 @@ func TestGapAfterLastRecordedSegmentIsDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	err := l.updateState(func(s *state) { s.Segments = []segmentRecord{{Size: l.mu.segments[0].size, Next: 2}} })
+	err := l.updateState(func(s *state) { s.Segments = []gaps.Record{{Size: l.mu.segments[0].size, Next: 2}} })
 	point, pointErr := l.Checkpoint(nil)
 	if err := errors.Join(err, pointErr, l.Close(), l.removeFiles(4, "")); err != nil {
 		t.Fatal(err)

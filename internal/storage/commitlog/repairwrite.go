@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -114,7 +115,7 @@ func (x *segmentRewrite) fill(ctx context.Context, s *segment, damage []DamagedR
 		pos = d.End
 		fitsBelow := d.To
 		reached, err := x.fetch(ctx, d, func(b record.Batch, txn *AbortedTxn) (bool, error) {
-			if d.To == end && isTooWide(x.writer.base, b.LastOffset()) {
+			if d.To == end && gaps.IsTooWide(x.writer.base, b.LastOffset()) {
 				fitsBelow = b.BaseOffset()
 				return false, nil
 			}

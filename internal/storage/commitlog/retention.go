@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -92,7 +93,7 @@ func (l *Log) storeStartBeforeDeletion(segments int) {
 	l.mu.Lock()
 	first := l.mu.segments[0].base
 	l.mu.Unlock()
-	if s := l.state.Load(); s.Remote == nil && (segments > maxSingleDeletions || s.hasRecordBelow(first)) {
+	if s := l.state.Load(); s.Remote == nil && (segments > maxSingleDeletions || s.HasRecordBelow(first)) {
 		l.updateState(func(s *state) { s.Start = max(s.Start, first) })
 	}
 }
@@ -222,8 +223,8 @@ func (l *Log) hasExpired(s, next *segment, t time.Time) (bool, error) {
 	} else if err != nil {
 		return false, err
 	}
-	_, missing, err := l.missingTail(s, s.size, segmentSummary{end: end}, next.base, 0)
-	return !missing, err
+	gap, err := l.gapAfter(s, l.facts(), gaps.Segment{Base: s.base, End: end, Next: next.base, Size: s.size})
+	return gap.Verdict != gaps.Lost, err
 }
 
 // olderThan reports whether the segment's largest timestamp is before t. If no record has a timestamp, it uses the

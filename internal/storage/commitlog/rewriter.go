@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -33,7 +34,7 @@ type rewriter struct {
 	bytesWritten int64
 
 	// records are the segment records that are not yet stored in the state.
-	records []segmentRecord
+	records []gaps.Record
 	// removedEnd is one past the last tombstone or marker that was removed.
 	removedEnd model.Offset
 }

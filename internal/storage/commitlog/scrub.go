@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -193,7 +194,7 @@ func (x *segmentScrub) run() error {
 	}
 	h = l.scheduled(x.ctx, x.class, h, s.base, x.size)
 	defer h.release()
-	if x.sealed && (l.isOtherVersion(s, x.size) || l.wasOverwritten(s, h, x.size)) {
+	if x.sealed && (l.facts().IsOtherVersion(s.base, x.size) || l.wasOverwritten(s, h, x.size)) {
 		x.damage = []DamagedRange{{s.base, s.base, x.end, 0, x.size, errOffsetSum}}
 		return nil
 	}
@@ -357,21 +358,22 @@ func (x *segmentScrub) checkEnd() error {
 	if n > 0 && x.damage[n-1].End == x.size {
 		return nil
 	}
-	from, missing := x.summary.end, x.summary.end < x.end
-	if x.sealed {
-		if n == 0 && !l.matchesRecord(s, x.size, x.summary) {
-			x.damage = []DamagedRange{{s.base, s.base, x.end, 0, x.size, errOffsetSum}}
-			return nil
+	if !x.sealed {
+		if x.summary.end < x.end {
+			x.damage = append(x.damage, DamagedRange{s.base, x.summary.end, x.end, x.size, x.size, errMissing})
 		}
-		var err error
-		if from, missing, err = l.missingTail(s, x.size, x.summary, x.end, 0); err != nil {
-			return err
-		}
+		return nil
 	}
-	if missing {
-		x.damage = append(x.damage, DamagedRange{s.base, from, x.end, x.size, x.size, errMissing})
+	facts := l.facts()
+	if n == 0 && !facts.Matches(s.base, x.size, x.summary.offsetSum) {
+		x.damage = []DamagedRange{{s.base, s.base, x.end, 0, x.size, errOffsetSum}}
+		return nil
 	}
-	return nil
+	gap, err := l.gapAfter(s, facts, x.summary.facts(s.base, x.size, x.end))
+	if err == nil && gap.Verdict == gaps.Lost {
+		x.damage = append(x.damage, DamagedRange{s.base, gap.From, gap.To, x.size, x.size, missingError(gap)})
+	}
+	return err
 }
 
 // checkFiles looks for damage that affects no record, in a segment whose batches are intact.

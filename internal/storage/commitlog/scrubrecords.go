@@ -1,9 +1,13 @@
 package commitlog
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
+)
 
 // scrubRecords stores the segment records that another cleaner has not: Kafka's, an earlier release's or the leader's.
-// Without them, [Log.missingTail] would take a segment that is lost later for a gap that compaction left.
+// Without them, a segment that is lost later would pass for a gap that compaction left.
 type scrubRecords struct {
 	log      *Log
 	verified []verifiedSegment
@@ -13,20 +17,19 @@ type scrubRecords struct {
 
 type verifiedSegment struct {
 	segment    *segment
-	record     segmentRecord
+	record     gaps.Record
 	generation int64
 }
 
 // add notes a segment in which a scrub has found no damage.
 func (r *scrubRecords) add(x *segmentScrub) {
-	l, base := r.log, x.segment.base
-	if _, _, isRecorded := l.state.Load().segment(base, x.size); isRecorded || !x.sealed {
+	facts, base := r.log.facts(), x.segment.base
+	if _, isRecorded := facts.RecordOf(base, x.size); isRecorded || !x.sealed {
 		return
 	}
-	record := segmentRecord{Base: base, Size: x.size, Next: x.end, OffsetSum: x.summary.offsetSum, Assumed: true}
+	record := gaps.Record{Base: base, Size: x.size, Next: x.end, OffsetSum: x.summary.offsetSum}
 	r.verified = append(r.verified, verifiedSegment{x.segment, record, x.generation})
-	// Every segment of a mirrored log may have its source's gaps, and there may be too many to record.
-	if x.summary.end < x.end || base < l.cleanedAtOpen || x.summary.compacted && !l.mirrored {
+	if facts.NeedsRecord(x.summary.facts(base, x.size, x.end)) {
 		r.needed = len(r.verified)
 	}
 }
@@ -55,21 +58,7 @@ func (r *scrubRecords) store() error {
 	}
 	return l.updateState(func(s *state) {
 		for _, v := range verified {
-			if _, _, isRecorded := s.segment(v.record.Base, v.record.Size); !isRecorded { // The cleaner may have been faster.
-				s.Segments = append(s.Segments, v.record)
-			}
+			s.NoteScrubbed(v.record)
 		}
 	})
-}
-
-// dropRefutedRecords forgets what scrubs have assumed if a segment was put back into one of their gaps, where it would pass
-// for one that compaction has replaced. The next scrub records the log again.
-func (s *state) dropRefutedRecords(segments []*segment) {
-	isRefuted := func(r segmentRecord) bool {
-		base := segments[segmentIndex(segments, r.Next-1)].base
-		return r.Assumed && base > r.Base && base < r.Next
-	}
-	if len(segments) > 0 && slices.ContainsFunc(s.Segments, isRefuted) {
-		s.Segments = slices.DeleteFunc(s.Segments, func(r segmentRecord) bool { return r.Assumed })
-	}
 }

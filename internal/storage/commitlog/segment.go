@@ -6,13 +6,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
 // maxRelative is the greatest distance of an offset from its segment's base.
-const maxRelative = 1<<31 - 1
+const maxRelative = gaps.MaxSpan
 
 // segment is one log segment. Unless noted, fields are written with both append and mu held, and read with either.
 type segment struct {

@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/lib/invariant"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog/gaps"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -49,14 +50,10 @@ type state struct {
 	Doubt string `json:",omitzero"`
 	// Unverifiable is returned by [Log.Unverifiable].
 	Unverifiable bool `json:",omitzero"`
-	// Sparse is set if batches above the recovery point may follow a gap that another replica's cleaner left.
-	Sparse bool `json:",omitzero"`
-	// ContiguousFrom is the base offset from which each segment without a segment record ends where the next one begins. It
-	// is nil until the log has fetched compacted batches, which would otherwise make a gap after them look like compaction.
-	ContiguousFrom *model.Offset `json:",omitempty"`
+	// Stored distinguishes the gaps that compaction left from lost records.
+	gaps.Stored
 	// RemovedEnd is returned by [Log.RemovedEnd].
-	RemovedEnd model.Offset    `json:",omitzero"`
-	Segments   []segmentRecord `json:",omitempty"`
+	RemovedEnd model.Offset `json:",omitzero"`
 	// TxnSums cover the entries of all transaction indexes whose abort marker is below TxnsEnd.
 	TxnsEnd model.Offset `json:",omitzero"`
 	TxnSums []txnSum     `json:",omitempty"`
@@ -147,8 +144,8 @@ func (o *opener) readState(ls dirListing) (stored, current *state, err error) {
 	if problem = cmp.Or(problem, damaged); problem != "" {
 		// Assume that all tombstones below the cleaner checkpoint were removed. At worst a lagging replica is rebuilt.
 		current.Doubt, current.RemovedEnd = problem, max(current.RemovedEnd, o.cleanedAtOpen)
-		current.Revision, current.Sparse, current.Segments = max(current.Revision, point.Revision), true, nil
-		current.Unverifiable, current.ContiguousFrom = true, nil
+		current.Revision, current.Unverifiable = max(current.Revision, point.Revision), true
+		current.Distrust()
 	}
 	return stored, current, err
 }

@@ -21,7 +21,7 @@ type survey struct {
 }
 
 func (o *opener) survey(ls dirListing, durable model.Offset, journal Journal) (*survey, error) {
-	v := &survey{opener: o, listing: ls, evidence: evidence{durable: durable}, unconfirmed: model.NoOffset}
+	v := &survey{opener: o, listing: ls, evidence: evidence{log: *o.facts(), durable: durable}, unconfirmed: model.NoOffset}
 	if !o.given.WrittenByKafka { // In a copy, the metadata may be older than the log.
 		v.epochs.unassigned = o.given.NextEpoch
 	}
@@ -81,7 +81,7 @@ func (v *survey) startOf(i int) int64 {
 }
 
 func (v *survey) isRecorded(s *segment) bool {
-	_, _, ok := v.opener.state.Load().segment(s.base, s.size)
+	_, ok := v.opener.state.Load().RecordOf(s.base, s.size)
 	return ok
 }
 
@@ -102,12 +102,10 @@ func (v *survey) hasIndexesOf(s *segment, point RecoveryPoint) bool {
 func (v *survey) segment(i int, from int64) (finding, error) {
 	o := v.opener
 	s, point, size := o.mu.segments[i], o.recoveryPoint, o.mu.segments[i].size
-	f := finding{base: s.base, size: size, end: s.base, gapExplained: o.given.WrittenByKafka || v.isRecorded(s)}
+	f := finding{base: s.base, size: size, end: s.base}
 	nextBase := model.NoOffset
 	if i+1 < len(o.mu.segments) {
 		nextBase = o.mu.segments[i+1].base
-		// A roll also leaves a gap if offsets are too far apart for one segment. The earlier segment is synced before such a roll.
-		f.gapExplained = f.gapExplained || isTooWide(s.base, nextBase)
 	}
 	if from >= 0 {
 		s.setEmpty()
@@ -141,7 +139,7 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	}
 	defer h.release()
 	w := newWalk(h, s.base, size, from, f.end)
-	w.durable, w.sparse = v.evidence.durable, f.gapExplained || o.state.Load().Sparse || o.given.RecoveryPoint.Revision == LegacyRevision
+	w.durable, w.sparse = v.evidence.durable, v.evidence.log.MaySkipWithin(f.facts(nextBase))
 	w.keptPageCache = o.given.Killed
 	w.nextBase, w.mayOverlap = nextBase, o.given.WrittenByKafka // In a copy, a merged segment may reach into the next one.
 	var interrupted error

@@ -179,8 +179,7 @@ func (r *rewriter) completeSwap(old []*segment, s *segment, suffixes []string) e
 	return nil
 }
 
-// storeRecords adds pending segment records and raises the removed end. It runs before a swap, and keeps the records
-// of the segments that are about to be replaced, because a crash may leave those segments in place. The caller holds
+// storeRecords adds pending segment records and raises the removed end. It runs before a swap. The caller holds
 // l.removal.
 func (r *rewriter) storeRecords() error {
 	if len(r.records) == 0 {
@@ -192,10 +191,7 @@ func (r *rewriter) storeRecords() error {
 	return l.updateState(func(s *state) {
 		s.RemovedEnd = max(s.RemovedEnd, removedEnd)
 		for _, added := range add {
-			if old, _, ok := s.segment(added.Base, added.Size); !ok || old != added {
-				added.Pending = sizes[added.Base] != added.Size
-				s.Segments = append(s.Segments, added)
-			}
+			s.NoteRewritten(added, sizes)
 		}
 	})
 }
@@ -204,7 +200,7 @@ func (r *rewriter) storeRecords() error {
 func (r *rewriter) recordSwapped(added *segment, aborted []AbortedTxn) error {
 	sizes := r.l.segmentSizes()
 	return r.l.updateState(func(s *state) {
-		s.settleRecords(sizes, false)
+		s.NoteSwapped(sizes)
 		s.dropTxnSums(r.l)
 		s.setTxnSum(added.base, aborted)
 	})

@@ -371,7 +371,7 @@ func (l *Log) lacksAbortsLocked(s *segment, next model.Offset) bool {
 	state := l.state.Load()
 	// The empty placeholder for lost first segments begins where the uploaded records end. That may be above the lost
 	// segment's base offset, so checksums of lower base offsets count too.
-	isPlaceholder := s.size == 0 && slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return r.Base == s.base && r.Next == s.base })
+	isPlaceholder := s.size == 0 && state.IsPlaceholder(s.base)
 	lacksTail := slices.ContainsFunc(s.health.damage, func(d DamagedRange) bool { return errors.Is(d.Err, errMissing) })
 	return slices.ContainsFunc(state.TxnSums, func(x txnSum) bool { return x.Base < next && (isPlaceholder || lacksTail && x.Base > s.base) })
 }
