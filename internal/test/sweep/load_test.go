@@ -3,6 +3,7 @@ package sweep
 import (
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"strings"
 	"sync"
 	"testing"
@@ -56,6 +57,8 @@ const (
 	paired variant = "two replicas"
 	// mirroring adds two mirror topics. Only files that hold their records or state are damaged.
 	mirroring variant = "mirroring"
+	// replacing is like lagging, but that node was killed while it replaced a missing log. Only files of that partition are damaged.
+	replacing variant = "one log being replaced"
 )
 
 // snapshot is the files of a cluster at one moment. Nothing may change them.
@@ -155,8 +158,11 @@ func standardWorkload(v variant) func(*cluster, *loaded) error {
 			},
 			write(6), remember(65*time.Second), write(4), remember(6*time.Second),
 			func() error {
-				if v == lagging {
+				switch v {
+				case lagging:
 					c.end(stop, c.rng.IntN(nodeCount))
+				case replacing:
+					return c.interruptReplacement(c.rng.IntN(nodeCount))
 				}
 				return nil
 			},
@@ -165,6 +171,23 @@ func standardWorkload(v variant) func(*cluster, *loaded) error {
 			write(2), remember(0), c.trim, write(3), c.check,
 		)...)
 	}
+}
+
+const replacementMark = "plain-0/barnabas-replacement"
+
+// interruptReplacement deletes a node's log, and kills the node once it has begun to replace the log.
+func (c *cluster) interruptReplacement(node int) error {
+	c.end(stop, node)
+	c.remove(file{node, dataDir + "/plain-0/"})
+	c.start(node)
+	for deadline := time.Now().Add(recoveryTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+		synctest.Wait()
+		if _, err := c.machines.Disk(node).Stat(path.Join(dataDir, replacementMark)); err == nil {
+			c.end(kill, node)
+			return nil
+		}
+	}
+	return fmt.Errorf("node %d has no %s", node+1, replacementMark)
 }
 
 func (c *cluster) shrinkInternalSegments() error {

@@ -86,7 +86,7 @@ type sweepCase struct {
 func newCase(seed uint64) *sweepCase {
 	rng := rand.New(rand.NewPCG(seed, 4))
 	s := &sweepCase{
-		seed: seed, rng: rng, variant: [...]variant{inSync, inSync, mirroring, paired, lagging, lagging, lagging, secured}[rng.IntN(8)],
+		seed: seed, rng: rng, variant: [...]variant{inSync, inSync, mirroring, paired, lagging, lagging, replacing, secured}[rng.IntN(8)],
 		running: rng.IntN(4) == 0, ending: [...]ending{stop, kill, powerCut}[rng.IntN(3)], late: rng.IntN(6) == 0,
 	}
 	s.copied = !s.running && seed%4 == 3
@@ -149,6 +149,7 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 			return false
 		}
 		return kinds.MatchString(kind) && (s.variant != paired || pairKinds.MatchString(kind)) &&
+			(s.variant != replacing || strings.HasPrefix(kind, "plain-0/")) &&
 			(s.variant != mirroring || mirrorKinds.MatchString(kind)) && !(s.copied && strings.HasPrefix(kind, "bucket/"))
 	}
 	var ok bool
@@ -273,7 +274,7 @@ func TestSweep(t *testing.T) {
 func TestSweepReachesEveryKindOfFile(t *testing.T) {
 	//test:race
 	l := standardLoads.get(t, 0, secured)
-	files := standardLoads.get(t, 0, inSync).killed.files()
+	files := append(standardLoads.get(t, 0, inSync).killed.files(), standardLoads.get(t, 0, replacing).killed.files()...)
 	for _, s := range append([]snapshot{l.killed, l.stopped}, l.older...) {
 		files = append(files, s.files()...)
 	}
@@ -288,7 +289,7 @@ func TestSweepReachesEveryKindOfFile(t *testing.T) {
 	for _, kind := range []string{
 		"barnabas-cluster.key", "barnabas-journal-N", "__cluster_metadata-0/N.checkpoint", "ledger-0/N.txnindex", "plain-0/N.snapshot",
 		"bucket/topics/segments/N.log", "bucket/topics/segments/N.txnindex", "bucket/owners/owner", "bucket/backups/metadata/N",
-		"bucket/backups/compacted/N", "bucket/backups/records/N",
+		"bucket/backups/compacted/N", "bucket/backups/records/N", replacementMark,
 	} {
 		if reached[kind] == nil {
 			t.Errorf("the workload no longer writes %s", kind)
