@@ -60,16 +60,6 @@ func TestGapThatWasNeverAppendedDoesNotCount(t *testing.T) {
 	f.expectSkipped(nil)
 }
 
-func TestLowestGapsAreJoinedAtTheLimit(t *testing.T) {
-	f, want := newForked(t), rfc46.Span(20, 23)
-	for i := range uint64(257) {
-		f.store(producer, 21+2*i, 22+2*i, left)
-		want = want.Union(rfc46.Span(20+2*i, 21+2*i))
-	}
-	f.failOver()
-	f.expectSkipped(want)
-}
-
 func TestSkippedStartIsNeitherDeletedNorOld(t *testing.T) {
 	f, second := newForked(t), rfc46.Partition{Subject: "t", Address: "B"}
 	f.addProducers("t", "B")

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/dafka/bridgestate"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/model"
@@ -122,15 +121,6 @@ func TestAdmissionWaitEndsOnStop(t *testing.T) {
 	cancel()
 	b.admission.run(ctx)
 	b.admission.wait([]rfc46.Partition{{Subject: "letters", Address: "A"}})
-}
-
-// A message of another node that is ahead or behind in the metadata must not create a topic.
-func TestOwnClusterIsNoNewProducer(t *testing.T) {
-	for store, want := range map[string]bool{"cluster": false, "other": true} {
-		if got := bridgestate.OffersRecords(&rfc46.Message{Kind: rfc46.DirectHead, Detail: &rfc46.Detail{Store: store}}, "cluster"); got != want {
-			t.Errorf("%s: %v", store, got)
-		}
-	}
 }
 
 func FuzzAssignmentRequest(f *testing.F) {

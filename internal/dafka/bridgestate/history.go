@@ -61,7 +61,7 @@ func (p *Partition) completed(h rfc46.History) (_ rfc46.History, isChanged bool)
 		return h, false
 	}
 	switch e, err := p.Log.EpochAt(end - 1); {
-	case err != nil, e.ID == 0 && start == end, isSameEpoch(e.ID, endingAt(h, end).IDAt(end-1)):
+	case err != nil, start == end, isSameEpoch(e.ID, endingAt(h, end).IDAt(end-1)):
 		return h, false
 	case e.ID == 0:
 		return withUnknown(slices.Clone(h), end), true
