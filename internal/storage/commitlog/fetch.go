@@ -76,11 +76,15 @@ func (l *Log) fetchSegment(r readState, q FetchRequest) (View, error) {
 		span.end = span.position + cached
 	}
 	version := fileVersion{r.generation, r.file.Version()}
+	keeps := q.Copies && l.device != nil && r.start >= 0 && span.size() >= iosched.Piece && span.size() <= keptBufferBytes
 	v, wasChecked := l.readChecked(r, q, span, version)
+	if !wasChecked && !keeps && r.start >= 0 && l.extendCheck(r, q.From, q.Limit, min(r.start+int64(q.MaxBytes), span.end), version) {
+		v, wasChecked = l.readChecked(r, q, span, version)
+	}
 	result, err := v, error(nil)
 	switch {
 	case wasChecked:
-	case q.Copies && l.device != nil && r.start >= 0 && span.size() >= iosched.Piece:
+	case keeps:
 		v, result, err = l.readAndKeep(r, q)
 	default:
 		v, err = l.readVerified(r, q.From, q.Limit, q.MaxBytes, q.MinOneBatch)
@@ -90,9 +94,9 @@ func (l *Log) fetchSegment(r readState, q FetchRequest) (View, error) {
 		return v, err
 	}
 	l.noteFetched(r, v, version, !wasChecked)
-	// The fetch continues an earlier one or begins the segment, and no other reader is just ahead of it.
-	if r.start >= 0 && !wasChecked && q.Class != iosched.Live {
-		l.loadAhead(r, v, q.Class)
+	// The fetch continues an earlier one or begins the segment. While it waits for a load, reading ahead would only delay that.
+	if r.start >= 0 && !awaitsLoad && q.Class != iosched.Live {
+		l.loadAhead(r, v, q)
 	}
 	result.awaitsLoad = awaitsLoad
 	return result, nil
@@ -127,12 +131,7 @@ func (l *Log) wasChecked(r readState, o model.Offset) bool {
 // readChecked returns the view for a fetch if it needs no verification. cached are bytes that were found in the page cache.
 // Any doubt, for example about a position from the index, leaves the fetch to readVerified.
 func (l *Log) readChecked(r readState, q FetchRequest, cached extent, version fileVersion) (View, bool) {
-	now := time.Now()
-	l.mu.Lock()
-	r.file.checked.advance(now, version)
-	checked, ok := r.file.checked.find(q.From)
-	ok = ok && !r.segment.health.suspect && len(r.segment.health.damage) == 0
-	l.mu.Unlock()
+	checked, ok := l.checkedAround(r, q.From, version)
 	if !ok || cached.size() < minUncheckedBytes {
 		return View{}, false
 	}
@@ -153,6 +152,36 @@ func (l *Log) readChecked(r readState, q FetchRequest, cached extent, version fi
 	}
 	ok = err == nil && stop > sc.pos && stop <= min(checked.end, cached.end) && q.From < end && end <= q.Limit
 	return View{file: r.file, pos: sc.pos, size: int(stop - sc.pos), from: q.From, end: end}, ok
+}
+
+// extendCheck verifies the batches that follow the checked range around an offset, up to a position before which all pages must
+// be cached. It reports whether the range has grown. It leaves any damage to the fetch that reaches it.
+func (l *Log) extendCheck(r readState, from, limit model.Offset, position int64, version fileVersion) bool {
+	checked, ok := l.checkedAround(r, from, version)
+	if !ok || checked.end >= min(position, r.size) || checked.to >= limit {
+		return false
+	}
+	r.start = checked.end
+	v, err := l.readVerified(r, checked.to, limit, int(position-checked.end), false)
+	if err != nil || v.size == 0 || v.pos != checked.end {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r.file.checked.version == version {
+		r.file.checked.add(checkedRange{v.pos, v.pos + int64(v.size), v.from, v.end})
+	}
+	return true
+}
+
+// checkedAround returns the checked range that holds an offset, if the segment's checks can be trusted.
+func (l *Log) checkedAround(r readState, o model.Offset, version fileVersion) (checkedRange, bool) {
+	now := time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r.file.checked.advance(now, version)
+	checked, ok := r.file.checked.find(o)
+	return checked, ok && !r.segment.health.suspect && len(r.segment.health.damage) == 0
 }
 
 // noteFetched remembers where a fetch ended and, if it has verified its batches, that they are checked.
@@ -215,7 +244,7 @@ func (l *Log) newLoad(r readState, missing extent, q FetchRequest) *load {
 
 // loadAhead keeps the disk busy while a response travels to a reader that has needed the disk before. It stands in for the
 // kernel's readahead, which would fill the device's queue.
-func (l *Log) loadAhead(r readState, v View, class iosched.Class) {
+func (l *Log) loadAhead(r readState, v View, q FetchRequest) {
 	if !r.file.hasLoaded.Load() || !l.device.HasRoomAhead() {
 		return
 	}
@@ -233,13 +262,36 @@ func (l *Log) loadAhead(r readState, v View, class iosched.Class) {
 			at = next
 			continue
 		}
-		missing := extent{at, min(r.size, at+bytes)}
+		x := &load{log: l, file: r.file, base: r.base, extent: extent{at, min(r.size, at+bytes)}, class: q.Class}
 		if isReplay {
-			missing.end = min(r.size, nextHugePage(at))
+			x.end = min(r.size, nextHugePage(at))
 		}
-		(&load{log: l, file: r.file, base: r.base, extent: missing, class: class}).start(nil)
-		at = missing.end
+		if isReplay && !q.Copies { // A fetch that copies its batches verifies them with the same read.
+			file, last, limit, ahead := r.file, v.end-1, q.Limit, extent{stop, min(r.size, nextHugePage(end-1))}
+			x.ifUnawaited = func() { l.checkAhead(file, last, limit, ahead) }
+		}
+		x.start(nil)
+		at = x.end
 	}
+}
+
+// checkAhead verifies what has been loaded of the bytes that follow a fetch, whose last offset is given. The reader's next fetch
+// then waits neither for the disk nor for the checksums.
+func (l *Log) checkAhead(h *handle, last, limit model.Offset, ahead extent) {
+	r, ok, _ := l.captureReadState(last, last, limit) // The next fetch reports any error.
+	if !ok {
+		return
+	}
+	defer r.file.release()
+	if r.file != h {
+		return
+	}
+	cached, _ := l.cachedBytes(h, ahead)
+	end := ahead.position + cached
+	if end < r.size {
+		end -= 2 * scanBlock // The check reads the header of the next batch too.
+	}
+	l.extendCheck(r, last, limit, end, fileVersion{r.generation, h.Version()})
 }
 
 func (l *Log) forgetChecked(h *handle, e extent) {

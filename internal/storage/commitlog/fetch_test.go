@@ -378,3 +378,56 @@ func TestFetchWithoutRoomForABatchReadsOnlyItsHeader(t *testing.T) {
 		}
 	})
 }
+
+// A fetch that waits for the disk is read again after each load. It must not verify its first bytes each time.
+func TestGrowingFetchVerifiesEachByteOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 7 << 20
+		f := newFetchFixture(t, size/fetchBatchBytes)
+		f.file(logSuffix).Evict(0, size)
+		time.Sleep(checkLifetime)
+		for got, reads := 0, 0; got < size && reads < 10; reads++ {
+			synctest.Wait()
+			v, err := f.Fetch(FetchRequest{Limit: f.End(), MaxBytes: size, Class: iosched.Cold, Waker: f})
+			if err != nil && !errors.Is(err, ErrLoading) {
+				t.Fatal(err)
+			}
+			got = v.Size()
+			v.Close()
+		}
+		if read := f.bytesRead.Load(); read < size || read > size*11/10 {
+			t.Errorf("read %d bytes to verify %d", read, size)
+		}
+	})
+}
+
+// What is loaded ahead of a replay is verified before the fetch asks for it, and damage there still stops the replay.
+func TestReplayIsVerifiedAhead(t *testing.T) {
+	const batches, perFetch = 512, 64
+	for _, damaged := range []model.Offset{batches, 200, 256} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFetchFixture(t, batches)
+			if damaged < batches {
+				f.rot(int64(damaged)*fetchBatchBytes + 100)
+			}
+			f.file(logSuffix).Evict(0, batches*fetchBatchBytes)
+			for at := model.Offset(0); at < batches; synctest.Wait() {
+				before := f.bytesRead.Load()
+				v, err := f.Fetch(FetchRequest{From: at, Limit: f.End(), MaxBytes: perFetch * fetchBatchBytes, Class: iosched.Cold, Waker: f})
+				read, end := f.bytesRead.Load()-before, v.End()
+				v.Close()
+				switch {
+				case errors.Is(err, ErrLoading) && at == 0:
+				case errors.Is(err, ErrDamaged) && at+perFetch >= damaged:
+					return
+				case err != nil || end > damaged:
+					t.Fatalf("with damage at %d, the fetch from %d reached %d (%v)", damaged, at, end, err)
+				case at > batches/2 && damaged == batches && read > perFetch*fetchBatchBytes/10:
+					t.Fatalf("the fetch from %d read %d bytes itself", at, read)
+				default:
+					at = end
+				}
+			}
+		})
+	}
+}

@@ -22,11 +22,13 @@ type load struct {
 	base model.Offset
 	extent
 	class iosched.Class
+	// ifUnawaited is [device.Load.IfUnawaited].
+	ifUnawaited func()
 }
 
 // start is [device.Device.StartLoad].
 func (x *load) start(w Waker) {
-	x.log.device.StartLoad(&device.Load{File: x.file, From: x.position, To: x.end, Class: x.class, Begin: x.begin}, w)
+	x.log.device.StartLoad(&device.Load{File: x.file, From: x.position, To: x.end, Class: x.class, Begin: x.begin, IfUnawaited: x.ifUnawaited}, w)
 }
 
 func (x *load) begin() func(context.Context) {

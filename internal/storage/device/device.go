@@ -30,6 +30,8 @@ type Device struct {
 
 	opts  Options
 	loads loads
+	// unawaitedWork is a semaphore with one slot.
+	unawaitedWork chan struct{}
 	// unsyncedAt is the time of the last NoteUnsynced in Unix milliseconds.
 	unsyncedAt atomic.Int64
 	mu         struct {
@@ -50,7 +52,7 @@ type Stats [iosched.Classes]struct {
 
 // New returns an idle Device.
 func New(o Options) *Device {
-	d := &Device{opts: o}
+	d := &Device{opts: o, unawaitedWork: make(chan struct{}, 1)}
 	d.mu.waiting, d.mu.WritebackTarget, d.loads.extentsByPath = map[*iosched.Request]*Pacer{}, o.WritebackTarget, map[string]int{}
 	return d
 }

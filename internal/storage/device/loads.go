@@ -12,9 +12,9 @@ import (
 const (
 	// maxLoads limits the goroutines that load for the fetches of one class. They fill the largest window.
 	maxLoads = iosched.MaxWindow / iosched.Piece
-	// maxLoadsToPrefetch is the number of loads from which the disk is busy without reading ahead. Reading ahead in very many
-	// partitions would only evict bytes before they are fetched.
-	maxLoadsToPrefetch = 4
+	// maxLoadsToPrefetch is the number of loads from which nothing is read ahead. A fetch starts them for all its partitions at
+	// once, and they must keep the disk busy until its response has been sent. The other half is left to fetches that wait.
+	maxLoadsToPrefetch = maxLoads / 2
 	// MaxBytesAhead is how far ahead of a reader its file is loaded. It keeps two huge pages in flight.
 	MaxBytesAhead = 2 * vfs.HugePage
 )
@@ -28,8 +28,11 @@ type Load struct {
 	From, To int64
 	Class    iosched.Class
 	// Begin is called if the load is wanted, and must not block. It returns what the goroutine runs.
-	Begin  func() func(context.Context)
-	wakers []Waker
+	Begin func() func(context.Context)
+	// IfUnawaited, if not nil, is called in that goroutine after the load, unless a fetch has come to wait for it. A device
+	// makes one such call at a time.
+	IfUnawaited func()
+	wakers      []Waker
 }
 
 // Loaded is a part of a file that was read into the page cache. It names its file by path, so that it keeps neither the file
@@ -87,6 +90,9 @@ func (d *Device) StartLoad(x *Load, w Waker) {
 		d.opts.Start(func(ctx context.Context) {
 			run(ctx)
 			d.finishLoad(x)
+			if len(x.wakers) == 0 && x.IfUnawaited != nil {
+				d.runAlone(ctx, x.IfUnawaited)
+			}
 		})
 	}
 }
@@ -97,6 +103,16 @@ func (d *Device) finishLoad(x *Load) {
 	d.loads.Unlock()
 	for _, w := range x.wakers {
 		w.Wake()
+	}
+}
+
+// runAlone keeps work that no fetch waits for to one core, and from repeating what the previous call is still doing.
+func (d *Device) runAlone(ctx context.Context, work func()) {
+	select {
+	case d.unawaitedWork <- struct{}{}:
+		work()
+		<-d.unawaitedWork
+	case <-ctx.Done():
 	}
 }
 
