@@ -240,6 +240,9 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	if isResendable {
 		p.mu.replica.NoteResendable()
 	}
+	if t.acksAll && t.expectsResponse {
+		p.mu.acksAllRun.add(a)
+	}
 	if t.acksEarly && !a.AwaitsCommit {
 		p.mu.replica.NoteEarlyAck()
 		p.publishLagsLocked()

@@ -125,6 +125,7 @@ type Partition struct {
 		// appended counts the bytes appended since Open. syncing is the value that appended had at the latest BeginSync.
 		appended, syncing int64
 		uncommitted       appendSizes // Bytes appended above the high watermark.
+		acksAllRun        acksAllRun
 		followerReads     bool        // A copy of State.FollowerReads.
 		alignedEpoch      model.Epoch // The epoch in which this log is known not to diverge from the leader's.
 		// leaderCommitted is the high watermark in the last fetch response.

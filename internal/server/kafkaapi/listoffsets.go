@@ -49,7 +49,7 @@ func (l localReplicas) replicaOf(t *metadata.Topic, index int32) (*partition.Par
 	return l.Partition(model.Partition{Topic: t.Name, Index: index})
 }
 
-// listOffsets looks up offsets by timestamp, after waiting for earlier writes to be committed. A duplicate
+// listOffsets looks up offsets by timestamp, after waiting for acknowledged writes to be committed. A duplicate
 // partition gets one error result. pending lists the lookups that are waiting for remote storage.
 func (h *partitionHandler) listOffsets(c *call, q *wire.ListOffsetsRequest) (r *wire.ListOffsetsResponse, pending []pendingLookup) {
 	r = wire.NewListOffsetsResponse()
@@ -92,7 +92,7 @@ func (h *partitionHandler) listOffsets(c *call, q *wire.ListOffsetsRequest) (r *
 	return r, pending
 }
 
-// uncommittedLookups lists the partitions whose result depends on records that are not committed yet.
+// uncommittedLookups lists the partitions whose result depends on records that may be acknowledged, but are not committed yet.
 func (h *partitionHandler) uncommittedLookups(c *call, image *metadata.Image, q *wire.ListOffsetsRequest) (all []uncommitted) {
 	if q.ReplicaID != consumerReplica {
 		return nil
@@ -107,7 +107,7 @@ func (h *partitionHandler) uncommittedLookups(c *call, image *metadata.Image, q 
 				continue
 			}
 			if replica, err := h.replicas.replicaOf(topic, p.PartitionIndex); err == nil {
-				all = addUncommitted(all, replica, logEnd)
+				all = addUncommitted(all, replica, replica.AcknowledgedEnd())
 			}
 		}
 	}

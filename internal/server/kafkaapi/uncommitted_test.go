@@ -82,6 +82,36 @@ func TestRequestsSeeAcknowledgedRecords(t *testing.T) {
 	})
 }
 
+// A write with acks=all is not acknowledged before its sync, so a tool that polls end offsets need not wait for that.
+func TestListOffsetsDoesNotWaitForUnacknowledgedRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.topic("t", 1)
+		c := n.dial()
+		put := func(acks int16) {
+			n.dial().write(produce("t", 0, acks, batch(t, record.BuilderOptions{}, "v")), 9)
+			synctest.Wait()
+		}
+		expect := func(what string, code wire.ErrorCode, offset int64) {
+			t.Helper()
+			if p := roundTrip[*wire.ListOffsetsResponse](c, endOf("t", latestOffset), 7).Topics[0].Partitions[0]; p.ErrorCode != int16(code) || p.Offset != offset {
+				t.Errorf("%s: %+v, want %v and offset %d", what, p, code, offset)
+			}
+		}
+		put(acksAll)
+		put(acksAll)
+		expect("after acks=all", wire.None, 0)
+		for i, acks := range []int16{0, 1} {
+			put(acks)
+			put(acksAll)
+			expect("with an unsynced write that did not wait", wire.OffsetNotAvailable, -1)
+			n.sync(model.Partition{Topic: "t"})
+			put(acksAll)
+			expect("after its sync", wire.None, int64(4+3*i))
+		}
+	})
+}
+
 func TestSlowDiskNeverYieldsStaleEndOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
