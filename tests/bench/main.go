@@ -29,7 +29,7 @@ var (
 	fleetRate      = flag.Int("fleet", 0, "measure three nodes with TLS, to which 60 small producers send this many records a second, instead")
 	profileNodes   = flag.Int("profiles", 0, "measure published tuning profiles beside Kafka on this many nodes instead; needs Java, Maven and Python's confluent-kafka")
 	durability     = flag.String("durability", "os", "with -profiles: Barnabas's durability; os leaves out the syncs, as Kafka does")
-	rounds         = flag.Int("rounds", 3, "with -profiles: how often each row runs on each broker")
+	rounds         = flag.Int("rounds", 3, "with -profiles or -records: how often each row runs; short jobs run several times as often")
 	against        = flag.String("against", "", "another Barnabas binary to measure, with the loads of one node, -fleet, -production, -end-to-end, -cloud, -degraded or -overload")
 	cloud          = flag.String("cloud", "", "measure three nodes on emulated cloud volumes with this file system (ext4 or xfs) instead; needs root")
 	restarts       = flag.Bool("restarts", false, "with -cloud: restart, kill and replace a node that holds 20 GB instead; needs 50 GB in -dir")
@@ -48,6 +48,7 @@ var (
 	secureMode     = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
 	clientsMode    = flag.Bool("clients", false, "measure client libraries for Go instead; -only is then a regular expression")
 	mirrorMode     = flag.Bool("mirror", false, "measure a mirror beside MirrorMaker 2 instead; needs Java and Maven")
+	recordsMode    = flag.Bool("records", false, "measure saving, restoring and copying records beside kcat and a mirror instead; needs kcat")
 	sharesMode     = flag.Bool("shares", false, "measure share groups instead")
 	topics         = flag.Int("topics", 0, "measure a broker with this many topics instead")
 	fleetNodes     = flag.Int("nodes", 0, "measure a cluster of this many nodes in three racks instead, with 240 partitions for each")
@@ -174,6 +175,9 @@ func run() (err error) {
 	if *bystander != "" {
 		return runBystander(*bystander)
 	}
+	if *rounds < 1 {
+		return fmt.Errorf("-rounds %d: want at least 1", *rounds)
+	}
 	if *dir == "" {
 		tmp, err := os.MkdirTemp("", "barnabas-bench-*")
 		if err != nil {
@@ -220,6 +224,9 @@ func run() (err error) {
 	}
 	if *mirrorMode {
 		return compareMirrors()
+	}
+	if *recordsMode {
+		return compareRecordCommands()
 	}
 	if *sharesMode {
 		return compareShares()

@@ -5,7 +5,6 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
-	"math"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -36,19 +35,21 @@ const (
 type job struct {
 	name, topic string
 	count       int
+	// repeats multiplies -rounds for a job that gives one short time, and not the median of many.
+	repeats int
 	// profiles are the only ones with which it runs, unless it is nil.
 	profiles []string
 }
 
 func jobs() []job {
 	return []job{
-		{"catch-up", behindTopic, backlogRecords, nil},
-		{"tail", liveTopic, 100, nil},
-		{"transactions", liveTopic, 20, nil},
-		{"cold", behindTopic, backlogRecords, []string{"defaults", "clickhouse"}},
-		{"share", behindTopic, backlogRecords, []string{"defaults"}},
-		{"end-offsets", liveTopic, 30, []string{"logstash"}},
-		{"first-write", liveTopic, 1, []string{"defaults"}},
+		{"catch-up", behindTopic, backlogRecords, 3, nil},
+		{"cold", behindTopic, backlogRecords, 7, []string{"defaults", "clickhouse"}},
+		{"tail", liveTopic, 100, 1, nil},
+		{"transactions", liveTopic, 20, 1, nil},
+		{"share", behindTopic, backlogRecords, 1, []string{"defaults"}},
+		{"end-offsets", liveTopic, 30, 1, []string{"logstash"}},
+		{"first-write", liveTopic, 1, 3, []string{"defaults"}},
 	}
 }
 
@@ -122,7 +123,7 @@ func (r *profileRun) rowsOf(profiles []timing.Profile) (rows []profileRow) {
 	return rows
 }
 
-// compareOnClusters runs rows that have the same broker settings. Each broker's time is its best of -rounds.
+// compareOnClusters runs rows that have the same broker settings.
 func (r *profileRun) compareOnClusters(settings []string, rows []profileRow) error {
 	if len(rows) == 0 {
 		return nil
@@ -142,23 +143,54 @@ func (r *profileRun) compareOnClusters(settings []string, rows []profileRow) err
 	if err := cmp.Or(ours.createJobTopics(), theirs.createJobTopics()); err != nil {
 		return err
 	}
+	if err := r.warmUp(ours, theirs); err != nil {
+		return err
+	}
 	for _, row := range rows {
-		best := [2]float64{math.Inf(1), math.Inf(1)}
-		for round := range 2 * *rounds {
-			ms, err := row.run([]cluster{ours, theirs}[round%2])
-			if err != nil {
-				return fmt.Errorf("%s: %w", row, err)
-			}
-			best[round%2] = min(best[round%2], ms)
+		times, err := row.runInTurns([2]cluster{ours, theirs})
+		if err != nil {
+			return fmt.Errorf("%s: %w", row, err)
 		}
-		ratio := best[0] / best[1]
-		fmt.Printf("%-40s %9.1f %9.1f %6.2f\n", row, best[0], best[1], ratio)
+		ratio := times[0] / times[1]
+		fmt.Printf("%-40s %9.1f %9.1f %6.2f\n", row, times[0], times[1], ratio)
 		if ratio > r.worst {
 			r.worst, r.worstRow = ratio, row.String()
 		}
 	}
 	return nil
 }
+
+// warmUpReads is how often the backlog is read before the first row. Kafka and the Java client get no faster after that.
+const warmUpReads = 20
+
+// warmUp lets the JVMs compile their fetch paths.
+func (r *profileRun) warmUp(clusters ...cluster) error {
+	catchUp := profileRow{job: jobs()[0], client: r.clients[0]}
+	for _, c := range slices.Repeat(clusters, warmUpReads) {
+		if _, err := catchUp.run(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runInTurns returns the median time on each cluster. The first round does not count.
+func (r profileRow) runInTurns(clusters [2]cluster) (medians [2]float64, err error) {
+	var times [2][]float64
+	for round := range 1 + *rounds*r.job.repeats {
+		for turn := range clusters {
+			side := (round + turn) % 2 // The one that goes second finds the memory that the first has freed.
+			ms, err := r.run(clusters[side])
+			if err != nil {
+				return medians, err
+			}
+			times[side] = append(times[side], ms)
+		}
+	}
+	return [2]float64{medianOf(times[0][1:]), medianOf(times[1][1:])}, nil
+}
+
+func medianOf(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
 // createJobTopics writes the backlog with one record in each batch, so that both brokers have the same batches.
 func (c cluster) createJobTopics() error {
