@@ -25,7 +25,7 @@ func differences() []difference {
 			edit: func(a map[string]any) { eachConfig(a, isKafkaConfig) },
 		},
 		{
-			api: "CreateTopics", what: "Barnabas's own settings are listed too", helps: "administrators see the durability of a new topic",
+			api: "CreateTopics", what: "Barnabas's own settings are listed too", helps: "administrators can look up durability",
 			edit: func(a map[string]any) { eachConfig(a, isKafkaConfig) },
 		},
 		{
@@ -38,7 +38,7 @@ func differences() []difference {
 		},
 		{
 			api: "ApiVersions", what: "client metrics are always accepted; Kafka needs a plugin",
-			helps: "client metrics appear on /metrics with nothing to install",
+			helps: "they appear on /metrics",
 			edit: func(a map[string]any) {
 				keep(a, "ApiKeys", func(k map[string]any) bool {
 					n, _ := k["ApiKey"].(float64)
@@ -47,8 +47,8 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "ApiVersions", what: "kraft.version is finalized in every cluster of several nodes; in Kafka only with a dynamic quorum",
-			helps: "administrators replace a voter without converting the quorum",
+			api: "ApiVersions", what: "kraft.version is finalized with the second node",
+			helps: "a voter can be replaced",
 			edit: func(a map[string]any) {
 				keep(a, "FinalizedFeatures", func(f map[string]any) bool { return f["Name"] != "kraft.version" })
 			},
@@ -66,39 +66,39 @@ func differences() []difference {
 		{
 			api: "Metadata", what: "an automatically created topic is returned in the first response",
 			steps: []string{"create in version 0", "create in version 4", "create in version 13", "names that collide when created"},
-			helps: "producers need no retry and log no warning",
+			helps: "producers need no retry",
 			edit:  func(a map[string]any) { each(a, "Topics", maskAutoCreated) },
 		},
 		{
 			api: "ShareFetch", what: "batches between the acquired ones are left out",
 			steps: []string{"released records first, then new ones"},
-			helps: "a redelivered record does not bring all records in flight with it",
+			helps: "redeliveries are smaller",
 			edit: func(a map[string]any) {
 				each(a, "Responses", func(t map[string]any) { each(t, "Partitions", dropUnacquiredBatches) })
 			},
 		},
 		{
-			api: "FindCoordinator", what: "the coordinator is returned even if its topic had to be created first",
+			api: "FindCoordinator", what: "the response waits for the creation of the coordinator's topic",
 			steps: []string{"first", "an empty key", "an empty key, old"},
-			helps: "the first consumer of a cluster needs no retry",
+			helps: "the first consumer needs no retry",
 			edit:  func(a map[string]any) { clear(a) },
 		},
 		{
-			api: "Produce", what: "a producer's last five batches are recognized after a restart; Kafka recognizes the last one",
+			api: "Produce", what: "five retried batches are recognized after a restart, not one",
 			steps: []string{"the last but one again, after a restart"},
-			helps: "retries across a restart get no sequence error",
+			helps: "retries get no sequence error",
 			edit: func(a map[string]any) {
 				each(a, "Responses", func(t map[string]any) { each(t, "PartitionResponses", maskRejectedRetry) })
 			},
 		},
 		{
-			api: "DescribeQuorum", what: "no controller listener is listed, because broker listeners serve controller requests",
+			api: "DescribeQuorum", what: "no controller listener is listed",
 			steps: []string{"the metadata log", "the quorum", "the quorum, from the second", "the quorum, from the third"},
 			helps: "administrators need only one address",
 			edit:  func(a map[string]any) { each(a, "Nodes", func(n map[string]any) { delete(n, "Listeners") }) },
 		},
 		{
-			api: "DescribeQuorum", what: "voters always have directory ids; in Kafka only with a dynamic quorum",
+			api: "DescribeQuorum", what: "voters always have directory ids",
 			steps: []string{"the quorum", "the quorum, from the second", "the quorum, from the third"},
 			helps: "administrators see which disk votes",
 			edit: func(a map[string]any) {
@@ -115,7 +115,7 @@ func differences() []difference {
 				"listener.security.protocol.map, bad", "max.connections.per.ip.overrides, bad",
 				"listeners of a protocol nobody knows", "listeners that cannot be read",
 			},
-			helps: "administrators get guidance instead of a parser error",
+			helps: "a clearer message",
 			edit: func(a map[string]any) {
 				each(a, "Responses", func(r map[string]any) { delete(r, "ErrorMessage") })
 			},
@@ -127,9 +127,9 @@ func differences() []difference {
 			edit:  func(a map[string]any) { clear(a) },
 		},
 		{
-			api: "DeleteRecords", what: "it completes at once while the partition moves between log directories; Kafka waits for the move and times out",
+			api: "DeleteRecords", what: "it does not wait for a move between log directories",
 			steps: []string{"records go on the way"},
-			helps: "administrators can free a disk during a move",
+			helps: "a disk can be freed meanwhile",
 			edit: func(a map[string]any) {
 				each(a, "Topics", func(t map[string]any) {
 					each(t, "Partitions", func(p map[string]any) { clear(p) })
@@ -137,7 +137,7 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "ListOffsets", what: "neither the last stable offset nor the offset of the largest timestamp is below the log start offset",
+			api: "ListOffsets", what: "no result is below the log start offset",
 			steps: []string{"the end, committed, after half of it is gone", "the largest time after all is gone"},
 			helps: "consumers that seek there get no OFFSET_OUT_OF_RANGE",
 			edit: func(a map[string]any) {
@@ -157,16 +157,16 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "Fetch", what: "aborted transactions after the last returned record are not listed; Kafka lists them up to the next index entry",
+			api: "Fetch", what: "aborted transactions after the last returned record are not listed",
 			helps: "consumers track less state",
 			edit: func(a map[string]any) {
 				each(a, "Responses", func(t map[string]any) { each(t, "Partitions", dropLaterAborts) })
 			},
 		},
 		{
-			api: "Fetch", what: "only whole batches are returned, and the remaining bytes go to the next partition; Kafka truncates the last batch",
+			api: "Fetch", what: "the last batch is never truncated, and its bytes go to the next partition",
 			steps: []string{"1500 bytes in all"},
-			helps: "consumers do not fetch partial batches twice",
+			helps: "nothing is fetched twice",
 			edit: func(a map[string]any) {
 				each(a, "Responses", func(t map[string]any) {
 					each(t, "Partitions", func(p map[string]any) {

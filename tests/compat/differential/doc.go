@@ -6,6 +6,19 @@
 // Config documentation is not recorded, because its wording differs; nor are error messages about share partitions.
 // The intended differences are one short list (differences.go). -record also records when responses come (timing_test.go).
 //
+// # Kafka's own tests
+//
+// The differences in docs/compatibility.md make these of Kafka's integration tests fail:
+//
+//   - testDeleteRecordsAfterCorruptRecords expects CORRUPT_MESSAGE. Barnabas returns KAFKA_STORAGE_ERROR, so that consumers retry
+//     until the batch is repaired.
+//   - testCorruptLz4ProduceRequest gets Kafka's response, but reads a JMX meter. Barnabas has barnabas_api_errors_total.
+//   - testListTransactions and testDescribeTransactions expect the first producer id to be 0.
+//   - testDescribeQuorumStatusSuccessful expects voters without directory ids.
+//   - testFeatureNotEnabledStaticConfig expects cordoned.log.dirs to be ignored, which would put replicas on a retiring disk.
+//   - testElrMemberShouldBeKickOutWhenUncleanShutdown and testLastKnownLeaderShouldBeElectedIfEmptyElr delete the clean shutdown
+//     file, and expect a partition without a leader.
+//
 // # The language
 //
 //	# a comment
