@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -110,9 +111,10 @@ func TestJava(t *testing.T) {
 	classes := t.TempDir()
 	path := filepath.Join(jars, "*") + ":" + classes
 	// The bundled client refers to annotations that Flink leaves out.
-	output(t, exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-Xlint:all,-classfile,-path", "-cp", path, "-d", classes, "java/Clients.java", "java/Verdicts.java", "java/Resolve.java"))
+	output(t, exec.Command("javac", append(kafka.SmallJVM().ForCompiler(), "-Xlint:all,-classfile,-path", "-cp", path, "-d", classes,
+		"java/Clients.java", "java/Verdicts.java", "java/Resolve.java")...))
 	java := func(args ...string) *exec.Cmd {
-		return exec.CommandContext(t.Context(), "java", append([]string{"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", path}, args...)...)
+		return exec.CommandContext(t.Context(), "java", slices.Concat(kafka.SmallJVM(), []string{"-cp", path}, args)...)
 	}
 	t.Run("Confluent's client", func(t *testing.T) { output(t, java(append([]string{"Clients"}, startCluster(t)...)...)) })
 	t.Run("Apache Avro agrees", func(t *testing.T) { compareWithApacheAvro(t, java("Verdicts")) })

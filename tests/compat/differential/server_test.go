@@ -88,13 +88,14 @@ func (b *server) begin() {
 
 func (b *server) start() (err error) {
 	if b.kafka {
-		classes := filepath.Join(b.dir, "classes")
+		var plugins []string
 		if b.plugin != "" {
-			if err := kafka.Compile(kafka.Server, filepath.Join("java", b.plugin+".java"), classes); err != nil {
+			classes, err := kafka.Classes(kafka.Server, "java/"+b.plugin+".java")
+			if err != nil {
 				return err
 			}
+			plugins = append(plugins, classes)
 		}
-		plugins := []string{classes}
 		if strings.Contains(b.properties, "LocalTieredStorage") {
 			jars, err := kafka.Jars(kafka.TieredStorage)
 			if err != nil {

@@ -113,8 +113,8 @@ func (s *site) committed(topic string) []string {
 
 // program returns a function that prepares runs of java/Mirror.java.
 func program(t *testing.T) func(args ...string) *exec.Cmd {
-	classes := t.TempDir()
-	must(t, kafka.Compile(kafka.Apps, "java/Mirror.java", classes))
+	classes, err := kafka.Classes(kafka.Apps, "java/Mirror.java")
+	must(t, err)
 	return func(args ...string) *exec.Cmd {
 		cmd, err := kafka.Java(kafka.Apps, "Mirror", args...)
 		must(t, err)

@@ -3,10 +3,7 @@
 package mixed
 
 import (
-	"cmp"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -22,6 +19,7 @@ import (
 
 // A cluster moves back to Kafka under load, with the steps of docs/operating/migrate.md.
 func TestMovesBackToKafka(t *testing.T) {
+	needBarnabas(t)
 	ports := node.FreePorts(t, 6)
 	listeners := func(i int) string {
 		return fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[i], ports[i+1])
@@ -38,17 +36,13 @@ func TestMovesBackToKafka(t *testing.T) {
 	}
 	for _, id := range []int{2, 4} {
 		dir := t.TempDir()
-		file, properties := filepath.Join(dir, "server.properties"), strings.Join([]string{
+		properties := strings.Join([]string{
 			"process.roles=broker,controller", fmt.Sprint("node.id=", id), listeners(id), "advertised." + listeners(id),
 			"controller.listener.names=CONTROLLER", fmt.Sprint("controller.quorum.bootstrap.servers=127.0.0.1:", ports[1]),
 			"controller.quorum.auto.join.enable=true", "log.dirs=" + filepath.Join(dir, "data"),
 		}, "\n")
-		cmd, err := kafka.Java(kafka.Server, "kafka.tools.StorageTool", "format", "--no-initial-controllers", "--cluster-id="+clusterID, "-c", file)
-		if err := cmp.Or(err, os.WriteFile(file, []byte(properties), 0o600)); err != nil {
-			t.Fatal(err)
-		}
-		mustRun(t, cmd)
-		seeds = append(seeds, startKafka(t, dir, ports[id], properties).Addr)
+		joining := kafka.Format{"--no-initial-controllers", "--cluster-id=" + clusterID}
+		seeds = append(seeds, node.StartKafkaFormatted(t, joining, dir, ports[id], properties).Addr)
 	}
 	awaitNodes(t, seeds, 3)
 	l := ledger.Open(t, 2, seeds...)
@@ -59,11 +53,4 @@ func TestMovesBackToKafka(t *testing.T) {
 	node.NewCLI(t, seeds[1]).Run("cluster remove 1")
 	l.GoesOn("Barnabas is gone")
 	l.Close()
-}
-
-func mustRun(t *testing.T, cmd *exec.Cmd) {
-	t.Helper()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v\n%s", cmd.Args, err, out)
-	}
 }

@@ -3,7 +3,6 @@
 package mixed
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -26,12 +25,17 @@ func TestMain(m *testing.M) { node.Main(m) }
 const joiningNode = 9
 
 // startKafka starts one that can be killed and started again.
-func startKafka(t *testing.T, dir string, port int, properties string, plugins ...string) *kafka.Broker {
+func startKafka(t *testing.T, dir string, port int, properties string) *kafka.Broker {
+	t.Helper()
+	needBarnabas(t)
+	return node.StartKafkaWith(t, dir, port, properties)
+}
+
+func needBarnabas(t *testing.T) {
 	t.Helper()
 	if node.Peer() {
 		t.Skip("needs Barnabas as well")
 	}
-	return node.StartKafkaWith(t, dir, port, properties, plugins...)
 }
 
 // controllerSASL returns the settings with which both kinds of node authenticate on the controller listener.
@@ -132,8 +136,8 @@ func TestKafkaFindsASingleBarnabasController(t *testing.T) {
 func TestMigratesFromKafka(t *testing.T) {
 	ports := node.FreePorts(t, 6)
 	dir := t.TempDir()
-	properties := formatDynamic(t, dir, ports[0], ports[1])
-	k := startKafka(t, dir, ports[0], properties)
+	needBarnabas(t)
+	k := node.StartKafkaFormatted(t, kafka.Standalone(), dir, ports[0], dynamicQuorum(dir, ports[0], ports[1]))
 	seeds := []string{k.Addr, fmt.Sprintf("127.0.0.1:%d", ports[2]), fmt.Sprintf("127.0.0.1:%d", ports[4])} // The others are not there yet.
 	l := ledger.Open(t, 1, seeds...)
 	l.GoesOn("there is only Kafka")
@@ -151,34 +155,12 @@ func TestMigratesFromKafka(t *testing.T) {
 	l.Close()
 }
 
-// formatDynamic formats a Kafka node that is the only voter of a dynamic quorum, and returns its properties.
-func formatDynamic(t *testing.T, dir string, port, controllerPort int, further ...string) string {
-	t.Helper()
+// dynamicQuorum returns the properties of a Kafka node that is formatted with [kafka.Standalone].
+func dynamicQuorum(dir string, port, controllerPort int, further ...string) string {
 	further = append(further, fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", controllerPort),
 		fmt.Sprintf("advertised.listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", port, controllerPort))
 	properties := kafka.Properties(dir, port, controllerPort, further...)
-	properties = regexp.MustCompile("(?m)^controller.quorum.voters=.*\n").ReplaceAllString(properties, "")
-	formatStandalone(t, dir, properties)
-	return properties
-}
-
-// formatStandalone formats a Kafka node with a dynamic quorum.
-func formatStandalone(t *testing.T, dir, properties string) {
-	t.Helper()
-	file := filepath.Join(dir, "alone.properties")
-	if err := os.WriteFile(file, []byte(properties), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	cmd, err := kafka.Java(kafka.Server, "kafka.tools.StorageTool", "format", "--standalone", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", file)
-	if errors.Is(err, kafka.ErrMissing) {
-		node.Missing(t, "Java or Maven")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("format: %v\n%s", err, out)
-	}
+	return regexp.MustCompile("(?m)^controller.quorum.voters=.*\n").ReplaceAllString(properties, "")
 }
 
 // leadsSome checks that the joining node leads a partition.

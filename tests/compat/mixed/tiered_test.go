@@ -21,7 +21,7 @@ import (
 func TestTopicsThatKafkaTiersAreNotMigrated(t *testing.T) {
 	ports, dir := node.FreePorts(t, 4), t.TempDir()
 	quorum := fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[1])
-	properties := formatDynamic(t, dir, ports[0], ports[1], "remote.log.storage.system.enable=true",
+	properties := dynamicQuorum(dir, ports[0], ports[1], "remote.log.storage.system.enable=true",
 		"remote.log.storage.manager.class.name=org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
 		"rsm.config.dir="+t.TempDir(), "remote.log.metadata.manager.listener.name=PLAINTEXT",
 		"rlmm.config.remote.log.metadata.topic.replication.factor=1", "rlmm.config.remote.log.metadata.topic.num.partitions=1",
@@ -31,7 +31,8 @@ func TestTopicsThatKafkaTiersAreNotMigrated(t *testing.T) {
 		t.Fatal(err)
 	}
 	plugins := filepath.Join(jars, "*")
-	k := startKafka(t, dir, ports[0], properties, plugins)
+	needBarnabas(t)
+	k := node.StartKafkaFormatted(t, kafka.Standalone(), dir, ports[0], properties, plugins)
 	defer k.Kill()
 	awaitNodes(t, []string{k.Addr}, 1)
 	run := func(wantOK bool, want string, args ...string) {

@@ -57,19 +57,25 @@ func Jars(c ClassPath) (string, error) {
 		cache = filepath.Join(user, "barnabas", "kafka")
 	}
 	dir := filepath.Join(cache, string(c))
-	lock, err := lockDir(cache) // The image tests run beside the others, and two Mavens would write the same files.
+	// The image tests run beside the others, and two Mavens would write the same files. So the whole cache is locked.
+	return dir, fillOnce(cache, dir, func() error { return fetch(c, dir) })
+}
+
+// fillOnce calls fill with a lock on the directory locked, unless some process has already completed dir.
+func fillOnce(locked, dir string, fill func() error) error {
+	lock, err := lockDir(locked)
 	if err != nil {
-		return "", fmt.Errorf("kafka: %w", err)
+		return fmt.Errorf("kafka: %w", err)
 	}
 	defer lock.Close()
 	done := filepath.Join(dir, ".complete")
 	if _, err := os.Stat(done); err == nil {
-		return dir, nil
+		return nil
 	}
-	if err := fetch(c, dir); err != nil {
-		return "", err
+	if err := fill(); err != nil {
+		return err
 	}
-	return dir, os.WriteFile(done, nil, 0o644)
+	return os.WriteFile(done, nil, 0o644)
 }
 
 // lockDir creates a directory, and locks it until the returned file is closed.
@@ -100,7 +106,7 @@ func fetch(c ClassPath, dir string) error {
 		return fmt.Errorf("kafka: %w", err)
 	}
 	cmd := exec.Command(maven, "-q", "-B", "-f", file, "-P", string(c), "dependency:copy-dependencies", "-DoutputDirectory="+dir)
-	cmd.Env = append(os.Environ(), "MAVEN_OPTS=-XX:TieredStopAtLevel=1 "+os.Getenv("MAVEN_OPTS"))
+	cmd.Env = append(os.Environ(), "MAVEN_OPTS="+SmallJVM().String()+" "+os.Getenv("MAVEN_OPTS"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("kafka: fetch %s: %w\n%s", c, err, out)
 	}
@@ -112,13 +118,21 @@ type JVM []string
 
 // SmallJVM lets a test machine run several. A JVM names its performance data file after its process ID, which repeats
 // across PID namespaces, and would warn of the collision on standard output. Verifying the bytecode of Kafka's
-// jars would take a quarter of each start.
+// jars would take a quarter of each start, and by default the growth of the metaspace causes several full collections.
 func SmallJVM() JVM {
-	return JVM{
+	j := JVM{
 		"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
-		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
+		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote", "-XX:MetaspaceSize=256m",
 	}
+	// Huge pages save three quarters of the page faults. Where the system has none, the option causes a warning or an error.
+	if mode, _ := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled"); strings.Contains(string(mode), "[madvise]") {
+		j = append(j, "-XX:+UseTransparentHugePages")
+	}
+	return j
 }
+
+// String returns the options as variables like MAVEN_OPTS take them.
+func (j JVM) String() string { return strings.Join(j, " ") }
 
 // Java returns a command that runs a class in a small JVM.
 func Java(c ClassPath, class string, args ...string) (*exec.Cmd, error) {
@@ -133,19 +147,6 @@ func (j JVM) java(c ClassPath, further []string, class string, args ...string) (
 	}
 	path := strings.Join(append([]string{filepath.Join(dir, "*")}, further...), ":")
 	return exec.Command("java", slices.Concat(j, []string{"-Dlog4j2.level=WARN", "-cp", path, class}, args)...), nil
-}
-
-// Compile compiles a Java file against a class path, into a directory of classes.
-func Compile(c ClassPath, file, to string) error {
-	dir, err := Jars(c)
-	if err != nil {
-		return err
-	}
-	out, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-d", to, "-cp", filepath.Join(dir, "*"), file).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("kafka: compile %s: %w\n%s", file, err, out)
-	}
-	return nil
 }
 
 // Properties returns the configuration of a single-node broker with two ports on 127.0.0.1 and its data under dir.
@@ -181,21 +182,59 @@ type Broker struct {
 // Start runs a broker on the port with the given server.properties, whose log.dirs is dir/data, and waits until it takes
 // connections. An empty data directory is formatted first. Plugins are directories of classes that the properties name.
 func Start(dir string, port int, properties string, plugins ...string) (*Broker, error) {
-	cmd, err := SmallJVM().Prepare(dir, properties, plugins...)
+	return Format{"--cluster-id=" + ClusterID}.Start(dir, port, properties, plugins...)
+}
+
+// ClusterID is the one that [Start] formats with.
+const ClusterID = "AAAAAAAAAAAAAAAAAAAAAQ"
+
+// Format is a list of flags for "kafka-storage format".
+type Format []string
+
+// Standalone makes the node the only voter of a dynamic quorum.
+func Standalone() Format { return Format{"--standalone", "--cluster-id=" + ClusterID} }
+
+// Start is like the function [Start], and formats with these flags.
+func (f Format) Start(dir string, port int, properties string, plugins ...string) (*Broker, error) {
+	file, isFormatted, err := writeProperties(dir, properties)
+	if err != nil {
+		return nil, err
+	}
+	class, args := "kafka.Kafka", []string{file}
+	if !isFormatted {
+		classes, err := compile(Server, ownSources, "java/FormatAndServe.java")
+		if err != nil {
+			return nil, err
+		}
+		class, args = "FormatAndServe", append([]string{file, "format", "-c", file}, f...)
+		plugins = append([]string{classes}, plugins...)
+	}
+	cmd, err := SmallJVM().java(Server, plugins, class, args...)
 	if err != nil {
 		return nil, err
 	}
 	return run(cmd, port)
 }
 
-// Prepare writes dir/server.properties, formats an empty data directory, and returns the command that runs the broker.
-func (j JVM) Prepare(dir, properties string, plugins ...string) (*exec.Cmd, error) {
-	file := filepath.Join(dir, "server.properties")
+// writeProperties writes dir/server.properties.
+func writeProperties(dir, properties string) (file string, isFormatted bool, err error) {
+	file = filepath.Join(dir, "server.properties")
 	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(file, []byte(properties), 0o644)); err != nil {
-		return nil, fmt.Errorf("kafka: %w", err)
+		return "", false, fmt.Errorf("kafka: %w", err)
 	}
-	if _, err := os.Stat(filepath.Join(dir, "data", "meta.properties")); err != nil {
-		format, err := j.java(Server, plugins, "kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", file)
+	_, err = os.Stat(filepath.Join(dir, "data", "meta.properties"))
+	return file, err == nil, nil
+}
+
+// Prepare writes dir/server.properties, formats an empty data directory, and returns the command that runs the broker.
+// Unlike [Start], it formats in a JVM of its own, so that measurements of the broker do not include that.
+func (j JVM) Prepare(dir, properties string) (*exec.Cmd, error) {
+	file, isFormatted, err := writeProperties(dir, properties)
+	if err != nil {
+		return nil, err
+	}
+	if !isFormatted {
+		format, err := j.java(Server, nil, "kafka.tools.StorageTool", "format", "-t", ClusterID, "-c", file)
 		if err != nil {
 			return nil, err
 		}
@@ -203,7 +242,7 @@ func (j JVM) Prepare(dir, properties string, plugins ...string) (*exec.Cmd, erro
 			return nil, fmt.Errorf("kafka: format: %w\n%s", err, out)
 		}
 	}
-	return j.java(Server, plugins, "kafka.Kafka", file)
+	return j.java(Server, nil, "kafka.Kafka", file)
 }
 
 // run starts a server and waits until it takes connections.

@@ -74,9 +74,24 @@ func Binary(t T) string {
 	return file
 }
 
-// Main runs a package's tests and removes the binary that they built.
+var atExit struct {
+	sync.Mutex
+	calls []func()
+}
+
+// AtExit lets [Main] clean up something that several tests share.
+func AtExit(cleanUp func()) {
+	atExit.Lock()
+	defer atExit.Unlock()
+	atExit.calls = append(atExit.calls, cleanUp)
+}
+
+// Main runs a package's tests, and removes the binary that they built and what they shared.
 func Main(m *testing.M) {
 	code := m.Run()
+	for _, cleanUp := range atExit.calls {
+		cleanUp()
+	}
 	if binary.file != "" && os.Getenv("BARNABAS_TEST_BINARY") == "" {
 		_ = os.RemoveAll(filepath.Dir(binary.file))
 	}

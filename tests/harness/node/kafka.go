@@ -1,8 +1,11 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 )
@@ -17,13 +20,58 @@ func StartKafka(t *testing.T, dir string, options ...string) *kafka.Broker {
 // StartKafkaWith is [kafka.Start] for tests. It kills the broker when the test ends.
 func StartKafkaWith(t *testing.T, dir string, port int, properties string, plugins ...string) *kafka.Broker {
 	t.Helper()
-	b, err := kafka.Start(dir, port, properties, plugins...)
+	return StartKafkaFormatted(t, kafka.Format{"--cluster-id=" + kafka.ClusterID}, dir, port, properties, plugins...)
+}
+
+// StartKafkaFormatted is [StartKafkaWith] with other flags for the format.
+func StartKafkaFormatted(t *testing.T, f kafka.Format, dir string, port int, properties string, plugins ...string) *kafka.Broker {
+	t.Helper()
+	b, err := f.Start(dir, port, properties, plugins...)
+	mustHaveJava(t, err)
+	t.Cleanup(func() { _ = b.Kill() }) // It fails if the test has already stopped the broker.
+	return b
+}
+
+func mustHaveJava(t *testing.T, err error) {
+	t.Helper()
 	if errors.Is(err, kafka.ErrMissing) {
 		Missing(t, "Java or Maven")
 	}
-	if err != nil {
-		t.Fatal(err)
+	must(t, err)
+}
+
+// JavaClassPath compiles Java files with [kafka.Classes], and returns the class path that runs them.
+func JavaClassPath(t *testing.T, c kafka.ClassPath, files ...string) string {
+	t.Helper()
+	jars, err := kafka.Jars(c)
+	mustHaveJava(t, err)
+	classes, err := kafka.Classes(c, files...)
+	mustHaveJava(t, err)
+	return classes + ":" + filepath.Join(jars, "*")
+}
+
+// toolTimeout ends a tool that hangs.
+const toolTimeout = 3 * time.Minute
+
+// idleToolboxes are the JVMs that a package's tests share. There are as many as tools have run at once.
+var idleToolboxes = make(chan *kafka.Toolbox, 64)
+
+// KafkaTool runs one of Kafka's command line tools in a shared JVM, and returns its output and exit code.
+func KafkaTool(t *testing.T, class string, args ...string) (printed string, code int) {
+	t.Helper()
+	var b *kafka.Toolbox
+	var err error
+	select {
+	case b = <-idleToolboxes:
+	default:
+		b, err = kafka.StartToolbox()
+		mustHaveJava(t, err)
+		AtExit(b.Close)
 	}
-	t.Cleanup(func() { _ = b.Kill() }) // It fails if the test has already stopped the broker.
-	return b
+	ctx, cancel := context.WithTimeout(t.Context(), toolTimeout)
+	defer cancel()
+	printed, code, err = b.Run(ctx, class, args...)
+	must(t, err)
+	idleToolboxes <- b
+	return printed, code
 }

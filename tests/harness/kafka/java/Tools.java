@@ -3,12 +3,14 @@ import java.io.ByteArrayOutputStream;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.lang.reflect.InvocationTargetException;
+import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.Base64;
 import org.apache.kafka.common.utils.Exit;
 
 /**
  * Runs Apache Kafka's command line tools in one JVM, because starting a JVM is most of their cost. Each input
- * line is a class and its arguments, separated by tabs. The output is "# code" and what the tool printed.
+ * line is a class and its arguments, separated by tabs. The answer is a line "# ended CODE OUTPUT", with the output in base64.
  */
 public class Tools {
   static ByteArrayOutputStream printed;
@@ -18,6 +20,7 @@ public class Tools {
   static String result;
 
   public static void main(String[] args) throws Exception {
+    System.setProperty("log4j2.level", "ERROR"); // Warnings would mix with what the tools print.
     Exit.setExitProcedure((c, message) -> end(c));
     Exit.setHaltProcedure((c, message) -> end(c));
     var in = new BufferedReader(new InputStreamReader(System.in));
@@ -34,10 +37,7 @@ public class Tools {
       if (code == null) {
         result = printed.toString();
       }
-      out.println("# " + ended);
-      for (String l : result.split("\n")) {
-        out.println("| " + l);
-      }
+      out.println("\n# ended " + ended + " " + Base64.getEncoder().encodeToString(result.getBytes(StandardCharsets.UTF_8)));
       out.flush();
     }
     System.exit(0);
