@@ -25,7 +25,10 @@ import (
 )
 
 // Settings with which Kafka and Barnabas compact as early as possible.
-var eager = []string{"log.cleaner.backoff.ms=100", "log.cleaner.min.cleanable.ratio=0.01"}
+var eager = []string{"log.cleaner.backoff.ms=100", "log.cleaner.min.cleanable.ratio=0.01", oneTransactionPartition}
+
+// oneTransactionPartition saves the creation of 49 logs that the cleaner never reads.
+const oneTransactionPartition = "transaction.state.log.num.partitions=1"
 
 func createCompacted(t *testing.T, addr string) {
 	t.Helper()
@@ -242,7 +245,7 @@ func copyDataDir(t *testing.T, from, to string) {
 // segments are byte-identical, except for delete horizons.
 func TestCompactsLikeKafka(t *testing.T) {
 	dir := t.TempDir()
-	b := node.StartKafka(t, dir, "log.cleaner.enable=false")
+	b := node.StartKafka(t, dir, "log.cleaner.enable=false", oneTransactionPartition)
 	createCompacted(t, b.Addr)
 	w := &writer{t: t, rng: rand.New(rand.NewPCG(seeds.One(t)+6, 7)), last: map[string]string{}}
 	w.write(b.Addr, kgo.NoCompression(), true, true)

@@ -5,7 +5,6 @@ package formats
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -309,29 +308,24 @@ func (o openTxn) commit(t *testing.T, addr string) {
 	}
 }
 
-// TestTakeOverCoordinators gives a directory with Kafka's groups and
-// transactions to us, after a clean shutdown and after a kill.
-func TestTakeOverCoordinators(t *testing.T) {
-	t.Run("clean", func(t *testing.T) { takeOverCoordinators(t, (*kafka.Broker).Stop) })
-	t.Run("killed", func(t *testing.T) { takeOverCoordinators(t, (*kafka.Broker).Kill) })
+// TestTakeOver gives the whole data directory of a Kafka to us, with records, groups and transactions: after a clean
+// shutdown, and after a kill.
+func TestTakeOver(t *testing.T) {
+	t.Run("clean", func(t *testing.T) { takeOver(t, (*kafka.Broker).Stop) })
+	t.Run("killed", func(t *testing.T) { takeOver(t, (*kafka.Broker).Kill) })
 }
 
-func takeOverCoordinators(t *testing.T, end func(*kafka.Broker) error) {
-	dir := t.TempDir()
-	b := node.StartKafka(t, dir)
+func takeOver(t *testing.T, end func(*kafka.Broker) error) {
+	n := node.New(t, oneReplica...)
+	b := node.StartKafka(t, filepath.Dir(n.Data))
+	create(t, b.Addr)
+	produce(t, b.Addr)
 	o := fillCoordinators(t, b.Addr)
 	if err := end(b); err != nil {
 		t.Fatal(err)
 	}
-	n := node.Start(t, oneReplica...)
-	n.Stop()
-	if err := os.RemoveAll(n.Data); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.CopyFS(n.Data, os.DirFS(filepath.Join(dir, "data"))); err != nil {
-		t.Fatal(err)
-	}
 	n.Again()
+	consume(t, n.Addr)
 	wantCoordinators(t, n.Addr, true)
 	n.Kill()
 	n.Again()
@@ -339,19 +333,28 @@ func takeOverCoordinators(t *testing.T, end func(*kafka.Broker) error) {
 	wantCoordinators(t, n.Addr, false)
 	n.Stop()
 	n.Again()
+	consume(t, n.Addr)
 	wantCoordinators(t, n.Addr, false)
 	transact(t, n.Addr, "open").end(n.Addr, kgo.TryCommit)
 	wantStableEnd(t, n.Addr, "open", 4)
 }
 
-// TestKafkaTakesOverCoordinators lets Kafka's tools read our groups and
-// transactions, and a Kafka serve them.
-func TestKafkaTakesOverCoordinators(t *testing.T) {
+// Kafka's tools read our groups and transactions. Kafka starts on a complete Barnabas data directory, including the metadata
+// log, so users can migrate back. Barnabas then takes the directory over again.
+func TestKafkaTakesOver(t *testing.T) {
 	n := node.Start(t, oneReplica...)
+	create(t, n.Addr)
+	produce(t, n.Addr)
 	o := fillCoordinators(t, n.Addr)
 	n.Stop()
 	dumpCoordinators(t, n.Data)
 	k := node.StartKafka(t, filepath.Dir(n.Data))
+	consume(t, k.Addr)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	defer cancel()
+	if err := client(t, k.Addr).ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte(value(records))}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
 	wantCoordinators(t, k.Addr, true)
 	o.commit(t, k.Addr)
 	wantCoordinators(t, k.Addr, false)
@@ -359,6 +362,8 @@ func TestKafkaTakesOverCoordinators(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.Again()
+	consume(t, n.Addr)
+	wantStableEnd(t, n.Addr, topic, records+1)
 	wantCoordinators(t, n.Addr, false)
 }
 

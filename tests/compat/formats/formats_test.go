@@ -6,7 +6,6 @@ package formats
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -102,18 +100,11 @@ func consume(t *testing.T, addr string) {
 func dumpLogSegments(t *testing.T, files []string, flags ...string) []byte {
 	t.Helper()
 	args := append([]string{"--files", strings.Join(files, ",")}, flags...)
-	cmd, err := kafka.Java(kafka.Tools, "org.apache.kafka.tools.DumpLogSegments", args...)
-	if errors.Is(err, kafka.ErrMissing) {
-		node.Missing(t, "Java or Maven")
+	out, code := node.KafkaTool(t, "org.apache.kafka.tools.DumpLogSegments", args...)
+	if code != 0 {
+		t.Fatalf("exit code %d\n%s", code, out)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return out
+	return []byte(out)
 }
 
 // TestKafkaReadsBarnabasLogs lets Kafka's DumpLogSegments check a partition of ours,
@@ -180,64 +171,5 @@ func serve(t *testing.T, ours string) {
 	consume(t, b.Addr)
 	if err := b.Stop(); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// TestTakeOver gives the whole data directory of a Kafka to us: after a clean
-// shutdown, and after a kill.
-func TestTakeOver(t *testing.T) {
-	t.Run("clean", func(t *testing.T) { takeOver(t, (*kafka.Broker).Stop) })
-	t.Run("killed", func(t *testing.T) { takeOver(t, (*kafka.Broker).Kill) })
-}
-
-func takeOver(t *testing.T, end func(*kafka.Broker) error) {
-	dir := t.TempDir()
-	b := node.StartKafka(t, dir)
-	create(t, b.Addr)
-	produce(t, b.Addr)
-	if err := end(b); err != nil {
-		t.Fatal(err)
-	}
-	n := node.Start(t)
-	n.Stop()
-	if err := os.RemoveAll(n.Data); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.CopyFS(n.Data, os.DirFS(filepath.Join(dir, "data"))); err != nil {
-		t.Fatal(err)
-	}
-	n.Again()
-	consume(t, n.Addr)
-	n.Stop()
-	n.Again()
-	consume(t, n.Addr)
-}
-
-// Kafka starts on a complete Barnabas data directory, including the metadata log, so users can migrate back.
-// Barnabas then takes the directory over again.
-func TestKafkaTakesOver(t *testing.T) {
-	n := node.Start(t)
-	create(t, n.Addr)
-	produce(t, n.Addr)
-	n.Stop()
-	k := node.StartKafka(t, filepath.Dir(n.Data))
-	consume(t, k.Addr)
-	cl := client(t, k.Addr, kgo.DefaultProduceTopic(topic))
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	defer cancel()
-	if err := cl.ProduceSync(ctx, &kgo.Record{Value: []byte(value(records))}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	if err := k.Stop(); err != nil {
-		t.Fatal(err)
-	}
-	n.Again()
-	consume(t, n.Addr)
-	ends, err := kadm.NewClient(client(t, n.Addr)).ListEndOffsets(ctx, topic)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if end, _ := ends.Lookup(topic, 0); end.Offset != records+1 {
-		t.Errorf("the log ends at %d, want %d", end.Offset, records+1)
 	}
 }
