@@ -3,6 +3,7 @@
 package testpackages
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -31,12 +33,16 @@ func packages(t *testing.T) string {
 	}
 	node.Tool(t, "mvn")
 	dist := t.TempDir()
-	pack := exec.Command("go", "run", "./pack", "-top", "../..", "-out", dist, "-binary", node.Binary(t))
-	pack.Dir, pack.Env = top+"/tools/release", append(os.Environ(), "GOWORK=off")
+	pack := exec.Command("go", "run", "./pack", "-top", "../..", "-out", dist, "-uncompressed", "-binary", node.Binary(t))
+	pack.Dir, pack.Env = top+"/tools/release", append(os.Environ(), "GOWORK=off", mavenOptions())
 	if out, err := pack.CombinedOutput(); err != nil {
 		t.Fatalf("pack: %v\n%s", err, out)
 	}
 	return dist
+}
+
+func mavenOptions() string {
+	return "MAVEN_OPTS=" + kafka.SmallJVM().String() + " " + os.Getenv("MAVEN_OPTS")
 }
 
 // project is a user's directory outside the checkout.
@@ -51,7 +57,7 @@ func newProject(t *testing.T, dist, tests string) *project {
 	p := &project{t: t, dir: t.TempDir()}
 	must(t, os.CopyFS(p.dir, os.DirFS(filepath.Join(top, "packages", tests))))
 	node.RunTool(t, "cp", top+"/packages/fault-api.json", p.dir)
-	p.env = append(os.Environ(), "DIST="+dist, "PATH="+pathWithout(t, "go", "barnabas"), "MAVEN_OPTS=-XX:TieredStopAtLevel=1 "+os.Getenv("MAVEN_OPTS"))
+	p.env = append(os.Environ(), "DIST="+dist, "PATH="+pathWithout(t, "go", "barnabas"), mavenOptions())
 	return p
 }
 
@@ -100,7 +106,11 @@ func (p *project) install(prefix string) {
 
 func pythonProject(t *testing.T, dist, requirements string) *project {
 	p := newProject(t, dist, "python/tests")
-	p.run("python3 -m venv venv")
+	// The system's pip installs into the environment, because a copy of its own would take seconds to install.
+	p.run("python3 -m venv --without-pip venv")
+	pip := fmt.Sprintf("#!/bin/sh\nexec %q -m pip --python %q \"$@\"\n", node.Tool(t, "python3"), filepath.Join(p.dir, "venv/bin/python"))
+	must(t, os.WriteFile(filepath.Join(p.dir, "pip.sh"), []byte(pip), 0o644))
+	p.run("install pip.sh venv/bin/pip") // A file that this process wrote may be open in a child, and then fails to execute.
 	p.env = append(p.env, "PATH="+filepath.Join(p.dir, "venv/bin")+":"+pathWithout(t, "go", "barnabas"))
 	p.install("pip install")
 	p.run("pip install -q --no-compile -r " + requirements)
@@ -120,8 +130,8 @@ func nodeProject(t *testing.T, dist, others string) *project {
 // runMaven runs the tests of the JVM project.
 func runMaven(t *testing.T, dist, flags string, want ...string) {
 	p := newProject(t, dist, "jvm/tests")
-	p.env = append(p.env, "XDG_CACHE_HOME="+t.TempDir())
+	p.env = append(p.env, "XDG_CACHE_HOME="+t.TempDir(), "JVM="+kafka.SmallJVM().String())
 	p.install("mvn install:install-file")
 	p.run(`pom=$(basename "$DIST"/*.pom .pom)
-		mvn -B --no-transfer-progress test -Dbarnabas.version="${pom#barnabas-}" `+flags, want...)
+		mvn -B --no-transfer-progress test -DargLine="$JVM" -Dbarnabas.version="${pom#barnabas-}" `+flags, want...)
 }

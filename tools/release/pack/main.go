@@ -23,13 +23,14 @@ func main() {
 	top := flag.String("top", ".", "root directory of the checkout")
 	out := flag.String("out", "dist", "output directory")
 	binary := flag.String("binary", "barnabas", "the binary to put into the packages, for any system")
+	uncompressed := flag.Bool("uncompressed", false, "make larger packages in less time")
 	flag.Parse()
-	if err := run(*top, *out, *binary); err != nil {
+	if err := run(*top, *out, *binary, *uncompressed); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(top, out, binary string) error {
+func run(top, out, binary string, uncompressed bool) error {
 	system, err := systemOf(binary)
 	if err != nil {
 		return err
@@ -45,7 +46,7 @@ func run(top, out, binary string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
-	return (&testpkg.Builder{Top: top, Out: out, Version: version, Time: time.Now()}).Build(system, data)
+	return (&testpkg.Builder{Top: top, Out: out, Version: version, Time: time.Now(), Uncompressed: uncompressed}).Build(system, data)
 }
 
 // systemOf returns the OS-ARCH that a binary was built for.

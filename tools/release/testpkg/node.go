@@ -52,7 +52,14 @@ func (b *Builder) writeNodePackage(suffix string, manifest map[string]any, files
 		return err
 	}
 	var archive bytes.Buffer
-	z := gzip.NewWriter(&archive)
+	level := gzip.DefaultCompression
+	if b.Uncompressed {
+		level = gzip.NoCompression
+	}
+	z, err := gzip.NewWriterLevel(&archive, level)
+	if err != nil {
+		return err
+	}
 	w := tar.NewWriter(z)
 	for _, f := range under("package", append([]file{text("package.json", "%s\n", encoded)}, files...)...) {
 		if err := w.WriteHeader(&tar.Header{Name: f.name, Mode: int64(f.mode), Size: int64(len(f.data)), ModTime: b.Time}); err != nil {

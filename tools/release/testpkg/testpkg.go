@@ -5,8 +5,10 @@ package testpkg
 import (
 	"archive/zip"
 	"bytes"
+	"compress/flate"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log"
 	"os"
@@ -25,6 +27,8 @@ type Builder struct {
 	Top, Out string // The root of the checkout, and the output directory.
 	Version  string
 	Time     time.Time // The time of all archive entries.
+	// Uncompressed saves the seconds that each copy of the binary takes to compress.
+	Uncompressed bool
 
 	classes []file // Compiled on first use.
 }
@@ -109,6 +113,9 @@ func (b *Builder) write(suffix string, data []byte) error {
 func (b *Builder) writeZip(suffix string, files []file) error {
 	var archive bytes.Buffer
 	w := zip.NewWriter(&archive)
+	if b.Uncompressed {
+		w.RegisterCompressor(zip.Deflate, func(to io.Writer) (io.WriteCloser, error) { return flate.NewWriter(to, flate.NoCompression) })
+	}
 	for _, f := range files {
 		h := &zip.FileHeader{Name: f.name, Method: zip.Deflate, Modified: b.Time.UTC()}
 		h.SetMode(f.mode)
