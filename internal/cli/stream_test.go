@@ -16,7 +16,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/stream"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/produce"
-	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -110,7 +109,7 @@ func TestWriterReportsFullDisk(t *testing.T) {
 		defer m.Close()
 		o := stream.WriterOptions{Timeout: 30 * time.Second, Acks: produce.LeaderAck, Partition: -1, Notes: &reported}
 		w := stream.NewWriter(t.Context(), m, "letters", o)
-		w.Write(record.Record{Value: []byte("one")})
+		w.WriteLine(&cluster.Record{Value: []byte("one")}, 0)
 		if err := w.Close(); err != nil || w.Records.Load() != 1 {
 			t.Errorf("%d written, %v", w.Records.Load(), err)
 		}

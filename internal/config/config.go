@@ -110,12 +110,6 @@ func TopicKeys() []Key { return slices.Clone(topicTable().keys) }
 // Barnabas. The caller owns the slice.
 func BrokerKeys() []Key { return slices.Clone(brokerTable().keys) }
 
-// GroupKeys returns the configs of groups in the order in which Kafka 4.4.0 describes them. The caller owns the slice.
-func GroupKeys() []Key { return slices.Clone(groupTable().keys) }
-
-// ClientMetricsKeys returns the configs of client metrics subscriptions. The caller owns the slice.
-func ClientMetricsKeys() []Key { return slices.Clone(clientMetricsTable().keys) }
-
 // LookupTopicKey finds a topic config by its name.
 func LookupTopicKey(name string) (Key, bool) { return topicTable().lookup(name) }
 

@@ -101,9 +101,9 @@ func configurationPage() string {
 	}
 	riskLists(&b)
 	b.WriteString("\n## Groups\n\nA group inherits an unset setting from the broker setting in the last column.\n\n")
-	resourceTable(&b, GroupKeys())
+	resourceTable(&b, groupTable().keys)
 	b.WriteString("\n## Client metrics\n\nThese settings define a subscription to client metrics (KIP-714).\n\n")
-	resourceTable(&b, ClientMetricsKeys())
+	resourceTable(&b, clientMetricsTable().keys)
 	b.WriteString("\n## Timers, bounds and internal topics\n\nThese are read-only broker settings of Kafka, with their defaults. " +
 		"`barnabas config describe broker 1 KEY --docs` describes one.\n" +
 		"Unlike in Kafka, internal topics can [start with fewer replicas](operating/cluster.md#replication-and-failover).\n\n")
@@ -143,7 +143,7 @@ func isTuning(k Key) bool {
 
 // isOnlyDefault reports whether the row of a topic or group setting says everything about the broker setting k.
 func isOnlyDefault(k Key) bool {
-	return slices.ContainsFunc(slices.Concat(TopicKeys(), GroupKeys()), func(heir Key) bool {
+	return slices.ContainsFunc(slices.Concat(TopicKeys(), groupTable().keys), func(heir Key) bool {
 		return hasEffect(heir) && len(heir.Synonyms) == 1 && heir.Synonyms[0].Name == k.Name &&
 			heir.Type == k.Type && defaultText(heir) == defaultText(k)
 	})
@@ -183,7 +183,7 @@ Barnabas accepts and reports these settings, so that a file made for Kafka start
 
 func ignoredPage() string {
 	list := func(status Status) (text string) {
-		for _, k := range byName(slices.Concat(BrokerKeys(), TopicKeys(), GroupKeys(), ClientMetricsKeys())) {
+		for _, k := range byName(slices.Concat(BrokerKeys(), TopicKeys(), groupTable().keys, clientMetricsTable().keys)) {
 			if k.Status == status {
 				text += "    " + k.Name + "\n"
 			}
@@ -197,8 +197,7 @@ func ignoredPage() string {
 }
 
 func byName(keys []Key) []Key {
-	slices.SortFunc(keys, func(a, b Key) int { return cmp.Compare(a.Name, b.Name) })
-	return keys
+	return slices.SortedFunc(slices.Values(keys), func(a, b Key) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 func mark(k Key) string {

@@ -8,11 +8,6 @@ import (
 	"strings"
 )
 
-// EnvironName returns the variable that sets a setting: BARNABAS_LOG_DIRS for log.dirs.
-func EnvironName(key string) string {
-	return "BARNABAS_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_"))
-}
-
 // parseEnviron reads the BARNABAS_ variables. Empty ones are ignored, because compose and unit files often define
 // variables without a value.
 func parseEnviron(environ []string, s *Sources, warnings *[]string) layer {

@@ -11,7 +11,7 @@ import (
 // Every setting documented as working names an existing test, in a file that mentions the setting.
 func TestEveryKeyIsTested(t *testing.T) {
 	known, tests := map[string]bool{}, testOf()
-	for _, k := range slices.Concat(TopicKeys(), BrokerKeys(), GroupKeys(), ClientMetricsKeys()) {
+	for _, k := range slices.Concat(TopicKeys(), BrokerKeys(), groupTable().keys, clientMetricsTable().keys) {
 		known[k.Name] = true
 		test := tests[k.Name]
 		works := k.Status == Works || k.Status == Partial

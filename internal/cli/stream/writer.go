@@ -57,13 +57,8 @@ func NewWriter(ctx context.Context, m *cluster.Map, topic string, o WriterOption
 	return w
 }
 
-// Write enqueues a copy of a record. It returns false if the writer has failed, in which case Close returns the
-// error.
-func (w *Writer) Write(r record.Record) bool {
-	return w.WriteLine(&cluster.Record{Partition: recordfile.NoPartition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: time.UnixMilli(r.Timestamp)}, 0)
-}
-
-// WriteLine is like [Writer.Write] for a record that may name its partition. If line is not 0, an error names it.
+// WriteLine enqueues a copy of a record, which may name its partition. It returns false if the writer has failed, in which case
+// Close returns the error. If line is not 0, the error names it.
 func (w *Writer) WriteLine(r *cluster.Record, line int) bool {
 	size := int64(len(r.Key) + len(r.Value))
 	out := *r

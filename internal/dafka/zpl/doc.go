@@ -1,4 +1,4 @@
-// Package zpl reads and writes ZPL (ZeroMQ RFC 4), the configuration format of Dafka nodes. It handles names,
+// Package zpl reads ZPL (ZeroMQ RFC 4), the configuration format of Dafka nodes. It handles names,
 // values and nesting, and must not interpret any name.
 //
 //	#   A comment.

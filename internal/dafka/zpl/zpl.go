@@ -15,7 +15,7 @@ type Section struct {
 	Value string
 	// HasValue distinguishes "name =" from "name".
 	HasValue bool
-	// Line is the 1-based source line, or 0 if the section was not parsed.
+	// Line is the 1-based source line.
 	Line     int
 	Children []*Section
 }
@@ -53,72 +53,6 @@ func (s *Section) Find(path string) *Section {
 		}
 	}
 	return nil
-}
-
-// Set sets the value at path. It creates missing sections, one per path element.
-func (s *Section) Set(path, value string) {
-	for path != "" {
-		if at := s.Find(path); at != nil {
-			s = at
-			break
-		}
-		var name string
-		name, path, _ = strings.Cut(path, "/")
-		next := s.Find(name)
-		if next == nil {
-			next = &Section{Name: name}
-			s.Children = append(s.Children, next)
-		}
-		s = next
-	}
-	s.Value, s.HasValue = value, true
-}
-
-// AppendText appends the descendants of s, without comments, in a form that [Parse] reads back unchanged. It fails
-// if ZPL cannot represent a name or value.
-func (s *Section) AppendText(dst []byte) ([]byte, error) {
-	return s.appendText(dst, 0)
-}
-
-func (s *Section) appendText(dst []byte, level int) ([]byte, error) {
-	for _, c := range s.Children {
-		if err := checkName(c.Name); err != nil {
-			return dst, fmt.Errorf("zpl: %w", err)
-		}
-		for range level {
-			dst = append(dst, indent...)
-		}
-		dst = append(dst, c.Name...)
-		if c.HasValue {
-			value, err := quoted(c.Value)
-			if err != nil {
-				return dst, fmt.Errorf("zpl: value of %q: %w", c.Name, err)
-			}
-			dst = append(append(dst, " = "...), value...)
-		}
-		var err error
-		if dst, err = c.appendText(append(dst, '\n'), level+1); err != nil {
-			return dst, err
-		}
-	}
-	return dst, nil
-}
-
-// quoted returns v as it is written in ZPL, quoted only if necessary.
-func quoted(v string) (string, error) {
-	if at := strings.IndexFunc(v, forbidden); at >= 0 {
-		return "", fmt.Errorf("control character at byte %d", at)
-	}
-	bare := v != "" && v == strings.Trim(v, " \t") && !strings.Contains(v, "#") && v[0] != '"' && v[0] != '\''
-	switch {
-	case bare:
-		return v, nil
-	case !strings.Contains(v, `"`):
-		return `"` + v + `"`, nil
-	case !strings.Contains(v, `'`):
-		return `'` + v + `'`, nil
-	}
-	return "", errors.New("needs quotes and has both kinds of them")
 }
 
 // forbidden reports whether r is not allowed in a line.

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 const example = `#   How a node finds its tower.
@@ -78,81 +76,24 @@ func TestParseErrorsNameLineAndReason(t *testing.T) {
 	f("é = 1", 1, "")
 }
 
-func TestAppendTextFormatsSections(t *testing.T) {
-	root, err := Parse([]byte(example))
-	if err != nil {
-		t.Fatal(err)
-	}
-	root.Set("new/deep/path", "1")
-	root.Set("store", "other")
-	text, err := root.AppendText(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	const want = `beacon
-    pub_address = tcp://127.0.0.1:5557
-    sub_address = tcp://127.0.0.1:5556
-    more = "a # b"
-beacon
-    pub_address = second
-    only = here
-store = other
-consumer
-    offset
-        reset = earliest
-empty = ""
-last/one = x=y "z"
-new
-    deep
-        path = 1
-`
-	if d := cmp.Diff(want, string(text)); d != "" {
-		t.Error(d)
-	}
-	f := func(name, value string) {
-		t.Helper()
-		s := Section{Children: []*Section{{Name: name, Value: value, HasValue: true}}}
-		if text, err := s.AppendText(nil); err == nil {
-			t.Errorf("%q = %q was written: %q", name, value, text)
-		}
-	}
-	f("a", "two\nlines")
-	f("a", ` "both' `)
-	f("a b", "1")
-	f("", "1")
-	f("/a", "1")
-}
-
-// Any document that parses can be written out and parsed again with the same result.
+// An error names a line of the document, and each section stands on the line that it names.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(example))
 	f.Add([]byte("a = '\"'\n    b\n        c = \"#'\"\n"))
+	f.Add([]byte("a\n\tb"))
 	f.Fuzz(func(t *testing.T, text []byte) {
+		lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n")
 		root, err := Parse(text)
 		if err != nil {
+			if e, ok := errors.AsType[*Error](err); !ok || e.Line < 1 || e.Line > len(lines) {
+				t.Fatalf("%q: %v", text, err)
+			}
 			return
 		}
-		written, err := root.AppendText(nil)
-		if err != nil {
-			t.Fatalf("%q: %v", text, err)
-		}
-		again, err := Parse(written)
-		if err != nil {
-			t.Fatalf("%q became %q: %v", text, written, err)
-		}
-		if a, b := root.flat(nil, ""), again.flat(nil, ""); !cmp.Equal(a, b) {
-			t.Fatal(cmp.Diff(a, b))
+		for left := root.Children; len(left) > 0; left = append(left[1:], left[0].Children...) {
+			if s := left[0]; !strings.Contains(lines[s.Line-1], s.Name) || !strings.Contains(lines[s.Line-1], s.Value) {
+				t.Fatalf("%q: line %d lacks %q = %q", text, s.Line, s.Name, s.Value)
+			}
 		}
 	})
-}
-
-func (s *Section) flat(dst []string, parent string) []string {
-	for _, c := range s.Children {
-		at := parent + "/" + c.Name
-		if c.HasValue {
-			dst = append(dst, at+"="+c.Value)
-		}
-		dst = c.flat(append(dst, at), at)
-	}
-	return dst
 }

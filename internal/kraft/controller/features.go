@@ -65,9 +65,6 @@ func lookupFeature(name string) (f Feature, ok bool) {
 	return all[i], true
 }
 
-// Format returns the records of a new cluster with default settings.
-func Format() []metadata.Record { return Bootstrap(1) }
-
 // Bootstrap returns the records of a new cluster. As in Kafka, the configured
 // min.insync.replicas becomes the cluster-wide value: eligible leader replicas need one.
 func Bootstrap(minInSync int) []metadata.Record {

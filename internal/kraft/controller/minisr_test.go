@@ -15,7 +15,7 @@ func TestExplicitMinISRIsNotRepaired(t *testing.T) {
 	if c.rules.Config, _, err = config.Load(config.Sources{Options: []string{"node.id=1", minISR + "=2"}, MemoryBytes: 1 << 30}); err != nil {
 		t.Fatal(err)
 	}
-	if IsExplicitMinISROne(Format()) || !c.rules.MinISRNeedsRepair(c.tracker.Image()) {
+	if IsExplicitMinISROne(Bootstrap(1)) || !c.rules.MinISRNeedsRepair(c.tracker.Image()) {
 		t.Fatal("the bootstrap value counts as an administrator's")
 	}
 	records, errs, err := c.rules.AlterConfigs(c.tracker.Image(), []ConfigChange{{Resource: allBrokers, Keys: []KeyChange{{Name: minISR, Value: "1"}}}})

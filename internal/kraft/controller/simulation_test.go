@@ -206,7 +206,7 @@ func newSimulation(b *config.Broker, seed uint64, disabledRule safetyRule) *simu
 		Place: func(model.Partition) model.UUID { return w.nodes[0].dir },
 	}
 	w.tracker = metadata.NewTracker(metadata.Empty())
-	w.apply(Format())
+	w.apply(Bootstrap(1))
 	w.liveness = newTerm(w.rules, w.image(), 0, w.now)
 	for _, n := range w.nodes {
 		w.start(n)

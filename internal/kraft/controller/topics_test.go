@@ -30,7 +30,7 @@ func newCluster(t testing.TB, brokers ...model.NodeID) *testCluster {
 	c := &testCluster{t: t, tracker: metadata.NewTracker(metadata.Empty()), rules: Rules{
 		Config: b, Random: rand.NewChaCha8([32]byte{}), Place: func(model.Partition) model.UUID { return model.UUID{7} },
 	}}
-	c.apply(Format())
+	c.apply(Bootstrap(1))
 	for _, id := range brokers {
 		records, err := Register(c.tracker.Image(), metadata.Broker{ID: id, Directories: []model.UUID{{7}}}, c.rules.Random)
 		if err != nil {

@@ -2,10 +2,7 @@
 // that serves wrong data. The package defines no invariants of its own.
 package invariant
 
-import (
-	"fmt"
-	"testing"
-)
+import "fmt"
 
 // Must panics with the message if ok is false. The arguments are formatted only on failure, but avoid arguments that
 // allocate on hot paths.
@@ -14,6 +11,3 @@ func Must(ok bool, format string, args ...any) {
 		panic("invariant broken: " + fmt.Sprintf(format, args...))
 	}
 }
-
-// Expensive reports whether to run checks that cost more than the work they guard. It is true only in tests.
-func Expensive() bool { return testing.Testing() }

@@ -67,7 +67,7 @@ func runCluster(t *testing.T, rules controller.Rules, do func(*testing.T, *testC
 
 func newCluster(ctx context.Context, t *testing.T, rules controller.Rules) *testCluster {
 	c := &testCluster{t: t, leads: true, tracker: metadata.NewTracker(metadata.Empty()), blockedLinks: map[[2]model.NodeID]bool{}}
-	if _, err := c.tracker.Apply(0, controller.Format()); err != nil {
+	if _, err := c.tracker.Apply(0, controller.Bootstrap(1)); err != nil {
 		t.Fatal(err)
 	}
 	c.active = active.New(active.Options{
