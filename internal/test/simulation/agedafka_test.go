@@ -18,7 +18,7 @@ import (
 
 // A bridge opens real sockets, so its page is counted on one node in real time.
 func TestDafkaPageDoesNotGrowWithAge(t *testing.T) {
-	//test:slow,norace
+	//test:norace
 	tower, err := net.Listen("tcp", "127.0.0.1:0") // It never answers.
 	must(t, err)
 	defer tower.Close()

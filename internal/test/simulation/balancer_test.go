@@ -322,7 +322,6 @@ func TestThrottleUndoSetting(t *testing.T) {
 
 // An operator can raise the rate while a throttled command runs.
 func TestThrottleChangesDuringAMove(t *testing.T) {
-	//test:slow
 	withRacks(t, "- - -", []string{"replica.fetch.max.bytes=5000"}, func(o *operator) {
 		w := newWriter(o.net, 0, o.rng, o.seeds)
 		defer w.close()
@@ -461,7 +460,6 @@ func TestThrottleAffectsOnlyTheMove(t *testing.T) {
 
 // Neither a rebuild nor a command sends replicas to a disk without room.
 func TestMovesSpareASmallDisk(t *testing.T) {
-	//test:slow
 	withRacks(t, "a b c", []string{"replica.replacement.delay.ms=5000"}, func(o *operator) {
 		w := newWriter(o.net, 0, o.rng, o.seeds[:2])
 		defer w.close()

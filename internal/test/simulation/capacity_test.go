@@ -25,7 +25,6 @@ func (o *operator) findingsOf(kind health.Kind) (texts []string) {
 
 // An application uses each transactional id once.
 func TestGroupsSurviveAFailoverOfManyTransactionalIDs(t *testing.T) {
-	//test:slow
 	const limit = 100_000
 	settings := []string{fmt.Sprint("coordinator.memory.max.bytes=", limit), "transaction.state.log.num.partitions=6", "offsets.topic.num.partitions=6"}
 	withRacks(t, "- - -", settings, func(o *operator) {

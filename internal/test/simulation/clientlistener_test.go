@@ -14,7 +14,6 @@ import (
 // Kafka's sample configuration names a client listener in inter.broker.listener.name. If every node has a controller
 // listener, the client listener does not have the controller role.
 func TestInterBrokerListenerBesideControllerListener(t *testing.T) {
-	//test:slow
 	for name, x := range map[string]struct {
 		listener, port string
 		auth           sasl.Mechanism

@@ -83,7 +83,6 @@ func TestClockIsAYearAheadAfterAnOutage(t *testing.T) {
 }
 
 func TestClockIsAheadByMoreThanRetention(t *testing.T) {
-	//test:slow
 	for _, isTiered := range []bool{false, true} {
 		c := plainCombination()
 		c.tiered = isTiered
@@ -113,7 +112,6 @@ func TestClockStepsAndStays(t *testing.T) {
 }
 
 func TestClockIsAMonthBehind(t *testing.T) {
-	//test:slow
 	c := plainCombination()
 	c.undeletes = true
 	directedRun(t, c, func(s *combinationRun) {
@@ -139,7 +137,6 @@ func TestClockIsAMonthBehind(t *testing.T) {
 }
 
 func TestRetentionFreesTheDiskOfANodeThatIsBehind(t *testing.T) {
-	//test:slow
 	c := plainCombination()
 	c.retention = 15 * time.Second
 	directedRun(t, c, func(s *combinationRun) {
@@ -159,7 +156,6 @@ func TestRetentionFreesTheDiskOfANodeThatIsBehind(t *testing.T) {
 }
 
 func TestClockIsBeyondTheValidityOfTheClusterKey(t *testing.T) {
-	//test:slow
 	c := plainCombination()
 	c.settings = append(c.settings, keyOption(make([]byte, clustertls.KeyBytes)))
 	directedRun(t, c, func(s *combinationRun) {
@@ -173,7 +169,6 @@ func TestClockIsBeyondTheValidityOfTheClusterKey(t *testing.T) {
 
 // A dedicated controller asks no broker for its clock, but it decides how long deleted topics are kept.
 func TestClockOfTheOnlyDedicatedController(t *testing.T) {
-	//test:slow
 	synctest.Test(t, func(t *testing.T) {
 		c, err := newClusterWith(1, 3, logOnFailure(t), func(n *node) {
 			role := "broker"
@@ -205,7 +200,6 @@ func TestClockOfTheOnlyDedicatedController(t *testing.T) {
 
 // The only voter of two nodes can start alone. Its records then expire neither early nor much later.
 func TestClockWithoutAWitness(t *testing.T) {
-	//test:slow
 	for _, ahead := range []time.Duration{0, year} {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := newClusterWith(1, 2, logOnFailure(t), func(n *node) {

@@ -214,7 +214,6 @@ func TestFailureDetectionSettings(t *testing.T) {
 }
 
 func TestLeaderRebalanceSettingInBothLayouts(t *testing.T) {
-	//test:slow
 	inBothLayouts(t, []string{"leader.imbalance.check.interval.seconds=10"}, func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 3, nil)
 		must(t, c.nodes[2].stop())
@@ -231,7 +230,6 @@ func TestLeaderRebalanceSettingInBothLayouts(t *testing.T) {
 
 // Without controlled shutdown, a stopping broker does not wait for the controller to move leadership away.
 func TestControlledShutdownSetting(t *testing.T) {
-	//test:slow
 	for _, enabled := range []bool{true, false} {
 		withBrokerSettings(t, onEveryBroker(fmt.Sprint("controlled.shutdown.enable=", enabled)), func(t *testing.T, c *Cluster) {
 			c.addPlainWriter(t, 3, nil)
@@ -250,7 +248,6 @@ func TestControlledShutdownSetting(t *testing.T) {
 // Acknowledged records survive a power failure of all nodes with the default durability, and with Kafka's flush
 // settings.
 func TestFlushSettingsSurvivePowerFailure(t *testing.T) {
-	//test:slow
 	for _, settings := range [][]string{{"durability=fsync"}, {"durability=os", "log.flush.interval.messages=1"}} {
 		withBrokerSettings(t, onEveryBroker(settings...), func(t *testing.T, c *Cluster) {
 			writers := []*writer{c.addPlainWriter(t, 1, nil), c.addPlainWriter(t, 1, map[string]string{"replication.mode": "chain"})}
@@ -281,7 +278,6 @@ func TestMessageSizeSettingsOnBrokers(t *testing.T) {
 
 // Retention settings from the brokers' files delete old segments on every replica, and never too early.
 func TestRetentionSettingsOnBrokers(t *testing.T) {
-	//test:slow
 	withBrokerSettings(t, onEveryBroker("log.retention.ms=40000", "log.retention.check.interval.ms=1000", "log.segment.delete.delay.ms=0"), func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 1, nil)
 		must(t, w.produce(0))
@@ -299,7 +295,6 @@ func TestRetentionSettingsOnBrokers(t *testing.T) {
 
 // Every broker enforces SASL and ACLs, and so does the controller for forwarded requests.
 func TestSecuritySettingsInBothLayouts(t *testing.T) {
-	//test:slow
 	authorizer := []string{"authorizer.class.name=" + config.StandardAuthorizer, "super.users=User:ANONYMOUS;User:admin"}
 	inBothLayouts(t, authorizer, func(t *testing.T, c *Cluster) {
 		c.addPlainWriter(t, 1, nil)

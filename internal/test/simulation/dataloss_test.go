@@ -131,7 +131,6 @@ func TestRestoredBackupDoesNotLead(t *testing.T) {
 // A node that was rolled back to a file system snapshot looks as if it had only crashed, so it becomes the leader if
 // the other replicas stay down for long. When those return, they refuse to truncate, and one of them takes over.
 func TestLateFollowerKeepsCommittedRecords(t *testing.T) {
-	//test:slow
 	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, earlier *vfs.Mem) {
 		time.Sleep(10 * time.Second) // The followers learn the high watermark.
 		must(t, replicas[2].stop(), replicas[1].stop())
@@ -193,7 +192,6 @@ func TestLaggingReplicaDoesNotConfirmCrashedOne(t *testing.T) {
 
 // A node remembers a data loss across restarts, although each start writes a new recovery point.
 func TestLossSurvivesRestarts(t *testing.T) {
-	//test:slow
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		must(t, replicas[2].stop(), replicas[1].stop(), replicas[0].stop(), c.loseData(replicas[0], shortenSegment, nil))
 		for range 2 {
@@ -279,7 +277,6 @@ func TestClusterRepairsDataLoss(t *testing.T) {
 // Turning unclean.leader.election.enable on takes effect without automatic leader rebalancing, and the longer of the
 // two stale replicas is elected. The complete replica truncates when it returns, long after the election.
 func TestUncleanElectionSettings(t *testing.T) {
-	//test:slow
 	options := []string{"auto.leader.rebalance.enable=false", "unclean.leader.election.interval.ms=5000"}
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, options, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		must(t, replicas[1].stop(), w.produce(0), replicas[2].stop())
@@ -320,7 +317,6 @@ func TestReplacedNodeReturnsAfterTopicDeletion(t *testing.T) {
 // A node with a new disk waits for the other nodes, however long they take. It then waits for the session of its old
 // incarnation to expire.
 func TestWipedNodeStartsFirst(t *testing.T) {
-	//test:slow
 	withReplicatedTopic(t, 3, 1, map[string]string{}, nil, func(c *Cluster, w *writer) {
 		must(t, w.produceAll(2), stopAll(c.nodes, powerCut), c.loseData(c.nodes[2], wipeDisk, nil))
 		must(t, c.startAll(time.Minute, c.nodes[2], c.nodes[0], c.nodes[1]))

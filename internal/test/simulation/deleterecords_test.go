@@ -56,7 +56,6 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 // A follower that was down while records were deleted catches up, even if the leader's log now starts inside a
 // batch. When that follower becomes the leader, it does not expose the deleted records.
 func TestFollowerCatchesUpFromInsideBatch(t *testing.T) {
-	//test:slow
 	inBothModes(t, nil, func(t *testing.T, c *Cluster, w *writer) {
 		absent, err := c.leader(w, 0)
 		must(t, cmp.Or(err, absent.stop()))
@@ -99,7 +98,6 @@ func TestDeleteRecordsReachesFullFollower(t *testing.T) {
 // Below min.insync.replicas a replica that is down can be elected later, so DeleteRecords is not acknowledged until
 // a follower is back.
 func TestDeleteRecordsIsNotAcknowledgedBelowMinISR(t *testing.T) {
-	//test:slow
 	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		must(t, stopAll(replicas[1:], kill))
 		time.Sleep(20 * time.Second)

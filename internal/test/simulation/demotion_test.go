@@ -68,7 +68,6 @@ func TestPlansRespectADemotion(t *testing.T) {
 
 // A rolling restart relies on a demoted node as soon as it stops the next one.
 func TestInSyncProbeWaitsForADemotedNodeToCatchUp(t *testing.T) {
-	//test:slow
 	withOneController(t, func(t *testing.T, c *Cluster) {
 		must(t, c.AddWriter(3), c.Settle())
 		o, n := &operator{c, t, nil}, c.nodes[2]

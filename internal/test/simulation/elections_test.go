@@ -72,7 +72,6 @@ func TestLastReplicaToReturnKeepsItsRecords(t *testing.T) {
 
 // The controller fails while the replica with the best log recovers. Its successor waits for that replica too.
 func TestNewControllerWaitsForStartingReplica(t *testing.T) {
-	//test:slow
 	withReplicatedTopic(t, 5, 1, map[string]string{"min.insync.replicas": "1", "durability": "os"}, nil, func(c *Cluster, w *writer) {
 		m, err := w.describe(c.seeds[0])
 		must(t, err)

@@ -97,7 +97,6 @@ func (c *Cluster) expectFormatted(t *testing.T, clusterID string, transactionVer
 
 // Directories that kafka-storage format has prepared become one cluster, with the formatted id, users and features.
 func TestDirectoriesFormattedByKafka(t *testing.T) {
-	//test:slow
 	for _, x := range []struct {
 		dir, quorum        string
 		transactionVersion int16
@@ -149,7 +148,6 @@ func TestStandaloneFormatStartsOneCluster(t *testing.T) {
 // Static voters form one cluster no matter where a crash interrupts their first start. A formatted broker that
 // starts before them is not mistaken for that cluster. A voter whose disk is formatted again rejoins the cluster.
 func TestStaticVotersSurviveCrashes(t *testing.T) {
-	//test:slow
 	for seed := range seeds.Each(t, 10) {
 		withNetwork(t, func(t *testing.T, c *Cluster) {
 			for i := range 3 {
@@ -187,7 +185,6 @@ func TestStaticVotersSurviveCrashes(t *testing.T) {
 
 // In each mode of barnabas format, three formatted nodes become one cluster.
 func TestFormattedNodesBecomeOneCluster(t *testing.T) {
-	//test:slow
 	voters, err := format.ParseVoters("1@10.0.0.1:9093:TLifn49P4zWRKZAhwq7uEQ,2@10.0.0.2:9093:TLifn49P4zWRKZAhwq7uEg,3@10.0.0.3:9093:TLifn49P4zWRKZAhwq7uEw")
 	must(t, err)
 	same := func(m format.Mode) [3]format.Mode { return [3]format.Mode{m, m, m} }

@@ -129,7 +129,6 @@ func TestDiskLimitOfOneBrokerDeletesNothing(t *testing.T) {
 }
 
 func TestRetentionOfOneBrokerDeletesNothing(t *testing.T) {
-	//test:slow
 	inBothLayouts(t, []string{"log.retention.check.interval.ms=1000", "log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=0"}, func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 1, nil)
 		must(t, w.produce(0))
@@ -215,7 +214,6 @@ func TestLockoutRecovery(t *testing.T) {
 }
 
 func TestOffsetsRetentionOfOneBrokerExpiresNothing(t *testing.T) {
-	//test:slow
 	for mistyped, wantsOffsets := range map[int]bool{1: true, 2: false} {
 		withNodes(t, []string{"offsets.retention.check.interval.ms=1000"}, func(c *Cluster, w *writer) {
 			for _, n := range c.nodes[:mistyped] {

@@ -112,7 +112,6 @@ func TestSlowSuccessorHoldsUpNoProducer(t *testing.T) {
 }
 
 func TestShutdownPassesOverASlowSuccessor(t *testing.T) {
-	//test:slow
 	f := func(steps ...string) {
 		withLaggingSuccessor(t, func(w *writer, _, successor *node, changes map[string]func() error, _ func()) {
 			for _, step := range steps {

@@ -121,7 +121,6 @@ func TestResetsDoNotWaitForTheController(t *testing.T) {
 }
 
 func TestHistoryHasOldShareOffsetsAndReplicas(t *testing.T) {
-	//test:slow
 	withNodes(t, []string{"share.coordinator.state.topic.num.partitions=3"}, func(c *Cluster, _ *writer) {
 		ctx, jobs := context.Background(), model.Partition{Topic: "jobs"}
 		h, disconnect := newHistoryClient(t, c, c.nodes...)

@@ -102,7 +102,6 @@ func TestIsolatedLeaderRedirectsClients(t *testing.T) {
 // Without a controller quorum no other leader can be elected, so a partition whose whole ISR is up stays writable
 // and readable.
 func TestLeadsWithoutQuorum(t *testing.T) {
-	//test:slow
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 5, clusterLog(t))
 		if err = cmp.Or(err, c.AddWriter(1), c.Settle(), c.writers[0].produce(0)); err != nil {
@@ -254,7 +253,6 @@ func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *
 // coordinator must then stop returning offsets, or a consumer would read records twice. Its followers keep fetching
 // from it until the failover.
 func TestIsolatedCoordinatorReturnsNoStaleOffsets(t *testing.T) {
-	//test:slow
 	withGroupOn(t, func(controller int32) []int32 { return []int32{5, controller%3 + 1} }, func(c *Cluster, w *writer, controller *node) {
 		old := c.nodes[3]
 		between := link{old.name, controller.name}

@@ -288,7 +288,6 @@ func TestVonnegutChainOfTwoReplicasWorks(t *testing.T) {
 // A broker's offsets.topic.replication.factor of 1 stays in effect, although its separate controller has the default
 // of 3.
 func TestUnreplicatedOffsetsTopicSetting(t *testing.T) {
-	//test:slow
 	withBrokerSettings(t, onEveryBroker("offsets.topic.replication.factor=1"), func(t *testing.T, c *Cluster) {
 		request[*wire.FindCoordinatorResponse](t, c, 1, &wire.FindCoordinatorRequest{CoordinatorKeys: []string{"key"}})
 		time.Sleep(time.Minute)

@@ -37,7 +37,6 @@ func (c *Cluster) recordRequests(t *testing.T, key wire.Key, f func()) (sent []s
 
 // Without transaction version 2, the marker of an aborted transaction has the same producer epoch as the next one's records.
 func TestLateMarkerEndsNoLaterTransaction(t *testing.T) {
-	//test:slow
 	for name, changesLeaders := range map[string]bool{"same leader epoch": false, "elected again": true} {
 		t.Run(name, func(t *testing.T) {
 			withNodes(t, []string{"leader.imbalance.check.interval.seconds=5"}, func(c *Cluster, _ *writer) {

@@ -36,7 +36,6 @@ func withSecondListener(t *testing.T, protocol string, settings func(*testing.T)
 }
 
 func TestTLSSettingsOnEveryBroker(t *testing.T) {
-	//test:slow
 	load := func(name string) []tls.Certificate {
 		pair, err := tls.LoadX509KeyPair(testCertificates+name, testCertificates+name)
 		must(t, err)
@@ -65,7 +64,6 @@ func TestTLSSettingsOnEveryBroker(t *testing.T) {
 }
 
 func TestOAuthSettingsOnEveryBroker(t *testing.T) {
-	//test:slow
 	for _, other := range []string{"", "sasl.oauthbearer.expected.issuer=other", "sasl.oauthbearer.expected.audience=other"} {
 		i, unknown := newIssuer(t), newIssuer(t)
 		withSecondListener(t, "SASL_PLAINTEXT", func(*testing.T) []string {
@@ -84,7 +82,6 @@ func TestOAuthSettingsOnEveryBroker(t *testing.T) {
 
 // Each broker enforces connection limits, and replication continues under them.
 func TestConnectionLimitsOnEveryBroker(t *testing.T) {
-	//test:slow
 	const limit = 30
 	for _, setting := range []string{"listener.name.second.max.connections", "max.connections.per.ip"} {
 		withSecondListener(t, "PLAINTEXT", func(*testing.T) []string { return []string{fmt.Sprint(setting, "=", limit)} },

@@ -31,7 +31,6 @@ func (s *combinationRun) putLogsBack(nodes ...int) {
 
 // The recovery point of the replacement falls on different bytes of the original log.
 func TestAuditOfALogThatIsPutBack(t *testing.T) {
-	//test:slow
 	c := plainCombination()
 	c.replicas, c.swapsLogs = 1, true
 	for _, shorterBy := range []int{5, 40, 200} {
@@ -57,7 +56,6 @@ func TestAuditOfALogThatIsPutBack(t *testing.T) {
 }
 
 func TestAuditOfALogThatIsMissingOnAllReplicas(t *testing.T) {
-	//test:slow
 	const leader, follower = 3, 2
 	c := plainCombination()
 	c.replicas = 2
@@ -80,7 +78,6 @@ func TestAuditOfALogThatIsMissingOnAllReplicas(t *testing.T) {
 }
 
 func TestAuditOfAWideLogThatLosesASegment(t *testing.T) {
-	//test:slow
 	const step = 3_000_000_000
 	c := plainCombination()
 	c.cleanupPolicy = "compact"

@@ -102,7 +102,6 @@ func TestNeededNodeServesBeforeItsAddressIsKnown(t *testing.T) {
 }
 
 func TestNodeThatStaysUnreachableIsDemoted(t *testing.T) {
-	//test:slow
 	restartAtNewAddress(t, 3, func(t *testing.T, c *Cluster, registration func() *metadata.Broker, _ func()) {
 		if time.Sleep(2*nodehealth.AddressDelay + 15*time.Second); registration().Fenced || registration().Demotion.Cause != metadata.Unreachable {
 			t.Errorf("the node is fenced, or not demoted: %+v", registration())

@@ -30,7 +30,6 @@ func (h *healthRun) demoteSlowDisk() *node {
 }
 
 func TestNodeHealthSettings(t *testing.T) {
-	//test:slow
 	expectOff := func(h *healthRun) {
 		h.throughout(2*reactionTime, h.nobodyDemoted(), inSyncAtLeast(3))
 		h.repairAll()
@@ -350,7 +349,6 @@ func TestLeaderWithAHungDiskRejectsWrites(t *testing.T) {
 
 // Each seed slows down a node by a factor of 2 to 1,000, steadily or on and off, and may add a fault on another node.
 func TestRandomSlowdowns(t *testing.T) {
-	//test:slow
 	seeds.Run(t, 10, func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 57))
 		topic := map[string]string{"replication.mode": oneOf(rng, "isr", "chain")}

@@ -178,7 +178,6 @@ func TestClockStaysBehindThroughTwoOutages(t *testing.T) {
 }
 
 func TestOneOfTwoNodesRestartsTwiceWithItsClockBehind(t *testing.T) {
-	//test:slow
 	for wrong := range 2 {
 		withOutages(t, 1, 2, nil, func(s *outageRun) {
 			s.nodes[wrong].clock.set(-30*day, 0)
@@ -213,7 +212,6 @@ func TestEmptyPartitionsRecoverAfterANewDisk(t *testing.T) {
 }
 
 func TestReplacementDoesNotWinAnUncleanElection(t *testing.T) {
-	//test:slow
 	withOutages(t, 1, 3, func(n *node) {
 		n.options = append(n.options, "node.health.enable=false", "broker.session.timeout.ms=60000")
 	}, func(s *outageRun) {

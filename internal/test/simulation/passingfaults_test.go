@@ -110,7 +110,6 @@ func TestThirdReplicaLeadsAcrossACut(t *testing.T) {
 func cutFromOther(h *healthRun, n *node) func() { return h.cutBetween(n.name, h.others[1].name) }
 
 func TestPausedNodeReturnsAlthoughDialsAreSlow(t *testing.T) {
-	//test:slow
 	f := func(name string, delay func(context.Context)) {
 		t.Run(name, func(t *testing.T) {
 			var isSlow atomic.Bool

@@ -32,7 +32,6 @@ func TestFollowerReturnsToCompactedEpoch(t *testing.T) {
 // The checksum of a batch does not cover its leader epoch. If recovery finds an epoch that the controller never
 // assigned, the partition still gets a leader, and the batch is repaired.
 func TestCorruptLeaderEpochAfterCrash(t *testing.T) {
-	//test:slow
 	for _, at := range []int64{inLeaderEpoch - 2, inLeaderEpoch} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {
 			withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
@@ -50,7 +49,6 @@ func TestCorruptLeaderEpochAfterCrash(t *testing.T) {
 // deleted records back. After truncating, the replica learns the new log start offset and joins the ISR, although no
 // records arrive.
 func TestLongerLogDoesNotUndoDeleteRecords(t *testing.T) {
-	//test:slow
 	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		must(t, stopAll(replicas[1:], stop)) // After a crash, they would wait for the first replica to confirm their logs.
 		w.produceUnreplicated(t, replicas[0].address())

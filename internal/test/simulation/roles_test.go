@@ -208,7 +208,6 @@ func TestOnlyControllerIsWiped(t *testing.T) {
 // probe the broker on a listener that the controller does not have itself. No broker replaces a dead controller as a
 // voter.
 func TestDedicatedControllersDetectCrashesEarly(t *testing.T) {
-	//test:slow
 	withDedicatedControllers(t, 3, 3, func(t *testing.T, c *Cluster) {
 		must(t, c.AddWriter(3), c.Settle())
 		w := c.writers[0]
@@ -312,7 +311,6 @@ func TestUnregisteredControllerReturnsOnlyIfRunning(t *testing.T) {
 
 // Controllers get the cluster key along with the brokers, and the cluster cannot be secured while one is down.
 func TestControllersReceiveClusterKey(t *testing.T) {
-	//test:slow
 	withDedicatedControllers(t, 3, 3, func(t *testing.T, c *Cluster) {
 		must(t, c.AddWriter(1), c.Settle())
 		n, err := c.controller(c.writers[0])
@@ -355,7 +353,6 @@ func TestDedicatedControllersEnforceACLs(t *testing.T) {
 // The guarantees of TestClusterSurvivesRandomFaults also hold with dedicated controllers, which store only the
 // metadata log.
 func TestDedicatedControllersSurviveRandomFaults(t *testing.T) {
-	//test:slow
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newDedicatedCluster(t, seed, 3, [...]int{3, 1, 3}[seed%3])

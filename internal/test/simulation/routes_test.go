@@ -57,7 +57,6 @@ func (c *Cluster) rollWith(t *testing.T, w *writer, settings ...string) {
 }
 
 func TestInterBrokerListenerChangesByRollingRestart(t *testing.T) {
-	//test:slow
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		issue, observed := certificateAuthority(t), c.eavesdrop()
 		for i := range 3 {

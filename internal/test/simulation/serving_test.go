@@ -114,7 +114,6 @@ func TestAcksOneAsAllLosesNothing(t *testing.T) {
 }
 
 func TestFaultOfFollowerDoesNotSlowAcksOne(t *testing.T) {
-	//test:slow
 	f := func(name string, s leaderAcksSetup, fault nodeFault) {
 		s.run(t, name, func(p *leaderAcks) {
 			p.inject(fault, p.others[1])

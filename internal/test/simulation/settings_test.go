@@ -135,7 +135,6 @@ func TestRebalanceSettings(t *testing.T) {
 
 // With a dedicated inter-broker listener, nodes can join (cluster.join) only through that listener.
 func TestNodeListenerSettings(t *testing.T) {
-	//test:slow
 	synctest.Test(t, func(t *testing.T) {
 		c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		add := func(join string) *node {

@@ -113,7 +113,6 @@ func TestStarvedBrokersAreNotFenced(t *testing.T) {
 // A node that returns from a fencing may need a long time to apply what it has missed. Its heartbeats must continue
 // meanwhile, and it must not rely on its outdated metadata.
 func TestNodeThatAppliesMetadataSlowlyIsNotFencedAgain(t *testing.T) {
-	//test:slow
 	withDedicatedControllers(t, 3, 1, func(t *testing.T, c *Cluster) {
 		must(t, c.AddWriter(3))
 		w := c.writers[0]

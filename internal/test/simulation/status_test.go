@@ -43,7 +43,6 @@ func (w *writer) createOn(t *testing.T, topic string, replicas ...int32) {
 
 // Status does not say that all is well with an empty node, or with two replicas in one rack.
 func TestStatusNamesUnmetGoals(t *testing.T) {
-	//test:slow
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		for _, rack := range []string{"a", "b", "c"} {
 			must(t, c.add(t, strings.Join(c.seeds, ","), []string{"broker.rack=" + rack}))
@@ -75,7 +74,6 @@ func TestStatusNamesUnmetGoals(t *testing.T) {
 
 // Node 2 is not the controller. Only an administrator gives a log up, whatever unclean.leader.election.enable says.
 func TestMissingOnlyLogAwaitsItsReturnOrAnElection(t *testing.T) {
-	//test:slow
 	withQueue(t, []string{"unclean.leader.election.enable=true"}, func(t *testing.T, c *Cluster, w *writer) {
 		n, lonely := c.nodes[1], model.Partition{Topic: "lonely"}
 		w.createOn(t, lonely.Topic, 2)

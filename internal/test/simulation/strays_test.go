@@ -42,7 +42,6 @@ func TestReturningNodeDeletesItsStraysAndRegainsItsShare(t *testing.T) {
 // The node has the topic's creation only in its metadata log, and learns of the deletion only from a snapshot. If the other
 // voters have restarted, it cannot tell that from a restore of their backups, and keeps the logs.
 func TestTopicDeletedWhileDownLeavesNoStrays(t *testing.T) {
-	//test:slow
 	for _, othersRestart := range []bool{false, true} {
 		withNodes(t, nil, func(c *Cluster, w *writer) {
 			restartOthers := func() {
@@ -125,7 +124,6 @@ func TestTopicThatRestoredVotersLackKeepsItsLogs(t *testing.T) {
 
 // No planner has checked this move, so only its target can keep it from displacing records.
 func TestMoveWaitsAtTheRetentionLimit(t *testing.T) {
-	//test:slow
 	withRacks(t, "- - -", []string{"cluster.balancer=off", "log.segment.delete.delay.ms=0"}, func(o *operator) {
 		moving := o.writeOn(0, 100, 1)
 		o.writeOn(1, 100, 3)

@@ -245,7 +245,6 @@ func TestTieredTopicsSurviveRandomFaults(t *testing.T) {
 
 // Segments hold one or two batches here, so most transactions have their marker in a later segment, in either tier.
 func TestTieredTransactionsAreAtomic(t *testing.T) {
-	//test:slow
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
 			x := &transactor{writer: c.addTopic(2, "internal.segment.bytes=200")}
@@ -394,7 +393,6 @@ func (c *tieredCluster) replicasOf(w *writer) (nodes []*node) {
 // All replicas lose their disks, as in a restore. The partition continues from the store with its offsets, leader
 // epochs and producers, and aborts the transaction whose marker was not uploaded.
 func TestEmptyLeaderContinuesFromRemoteStorage(t *testing.T) {
-	//test:slow
 	withTiering(t, seeds.One(t), 4, []string{onlyVoter}, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1, "unclean.leader.election.enable=true", "remote.upload.interval.ms=5000")
 		x := &transactor{writer: c.addTopic(1, "unclean.leader.election.enable=true", "internal.segment.bytes=100")}
@@ -578,7 +576,6 @@ func TestDisablingAndDeletingRemoveTheObjects(t *testing.T) {
 
 // Tiering needs remote.storage.url on every node. A node of an older release registers like one without it.
 func TestTieringNeedsEveryNode(t *testing.T) {
-	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, w, n := c.t, c.addTopic(1, "remote.storage.enable=", "local.retention.bytes="), c.nodes[2]
 		with, lacking := n.options, slices.DeleteFunc(slices.Clone(n.options), func(o string) bool { return strings.HasPrefix(o, "remote.storage.url") })
@@ -652,7 +649,6 @@ func TestOnlyTheOwnerWrites(t *testing.T) {
 // The trimmer evicts uploaded segments before it deletes anything, and only those that it can read back. While the store is
 // down, it neither evicts them nor deletes other records in their place.
 func TestTrimmerEvictsUploadedSegmentsFirst(t *testing.T) {
-	//test:slow
 	options := []string{"log.retention.disk.percent=50", "remote.log.manager.copier.thread.pool.size=1"}
 	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		t, plain, w := c.t, c.addTopic(1, "remote.storage.enable=", "local.retention.bytes="), c.addTopic(1, "local.retention.bytes=")
@@ -691,7 +687,6 @@ func TestTrimmerEvictsUploadedSegmentsFirst(t *testing.T) {
 
 // Replicas move between log directories while their segments are evicted, and power failures interrupt the moves.
 func TestTieredReplicasMoveBetweenLogDirs(t *testing.T) {
-	//test:slow
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, []string{"log.dirs=/data,/second"}, func(c *tieredCluster) {
 			t, w := c.t, c.addTopic(1, "local.retention.bytes=30000")

@@ -32,7 +32,6 @@ func TestTieredLeaderRepairsLostFirstSegment(t *testing.T) {
 // All nodes go down while records are being deleted, uploaded and evicted, and one of them loses its first segment. It must
 // not take that for a deletion, which its followers would repeat if it became the leader.
 func TestLostFirstSegmentIsNotTakenForDeletion(t *testing.T) {
-	//test:slow
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
 			c.addTopic(3, "remote.upload.interval.ms=7000", fmt.Sprint("remote.storage.enable=", seed%2 == 0)).deletesRecords = true
@@ -102,7 +101,6 @@ func TestWipedReplicaCopiesOnlyTheLocalTail(t *testing.T) {
 // The directory of a file:// store is unmounted while the owner lease is valid, and stays so across a restart. The empty
 // mount point must get no objects, so that no segment is evicted into it.
 func TestUnmountedDirectoryGetsNoUploads(t *testing.T) {
-	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, shared := c.t, vfs.NewMem()
 		c.useStore(objstore.NewDirectory(shared, "/archive"))
@@ -197,7 +195,6 @@ func TestRetentionIsNotTakenForMissingObjects(t *testing.T) {
 // A follower is down while retention deletes objects, and lists the bucket before it learns the new log start offset. It
 // must still know which of its segments are uploaded, because it never looks again if uploads are disabled.
 func TestFollowerKeepsUploadedRangeAfterMissedRetention(t *testing.T) {
-	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1, "local.retention.bytes=", "retention.ms=120000")
 		c.fill(w, 20)

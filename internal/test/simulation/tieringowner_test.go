@@ -148,7 +148,6 @@ func TestOnlyOneOfTwoEqualClustersKeepsWriting(t *testing.T) {
 
 // A cluster with a fixed id loses all its disks and is formatted again. What it left in the store stays fit for a restore.
 func TestNewClusterWithTheSameIDChangesNothing(t *testing.T) {
-	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		defer c.stopAlone()
 		c.fill(c.addTopic(1), 20)
@@ -177,7 +176,6 @@ func TestNewClusterWithTheSameIDChangesNothing(t *testing.T) {
 
 // A cluster that is rolled back looks like a copy, until the operator deletes the terms.
 func TestRolledBackClusterWaitsForTheOperator(t *testing.T) {
-	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{noBackups}, func(c *tieredCluster) {
 		t, w, other := c.t, c.addTopic(1), c.addTopic(1)
 		c.fill(w, 20)

@@ -155,7 +155,6 @@ func (c *tieredCluster) keepOnly(w *writer, n *node) {
 }
 
 func TestOnlyReplicaContinuesFromRemoteStorage(t *testing.T) {
-	//test:slow
 	for _, how := range []dataLoss{shortenSegment, deleteLastSegment, rollBackSnapshot, deletePartitionDirectory, wipeDisk} {
 		t.Run(how.String(), func(t *testing.T) {
 			withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {

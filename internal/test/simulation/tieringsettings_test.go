@@ -15,7 +15,6 @@ import (
 )
 
 func TestCopyLagAndCopyDisableSettings(t *testing.T) {
-	//test:slow
 	options := []string{"log.remote.copy.lag.ms=60000", "log.remote.copy.lag.bytes=80000", "log.local.retention.bytes=100000", "remote.log.manager.task.interval.ms=2000"}
 	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		t := c.t
@@ -57,7 +56,6 @@ func TestCopyLagAndCopyDisableSettings(t *testing.T) {
 }
 
 func TestRemoteThrottleSettings(t *testing.T) {
-	//test:slow
 	options := []string{"remote.log.manager.copy.max.bytes.per.second=1000", "remote.log.manager.fetch.max.bytes.per.second=2000"}
 	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1)
@@ -112,7 +110,6 @@ func (s *watchedStore) Get(ctx context.Context, key string, offset, limit int64)
 }
 
 func TestRemoteConcurrencySettings(t *testing.T) {
-	//test:slow
 	options := []string{"remote.log.manager.copier.thread.pool.size=2", "remote.log.reader.threads=3", "remote.log.reader.max.pending.tasks=2", "remote.fetch.max.wait.ms=1"}
 	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		t, n, watched := c.t, c.nodes[2], &watchedStore{Store: c.store}

@@ -189,7 +189,6 @@ func TestMissedAbortMarkerLeavesNoOpenTransaction(t *testing.T) {
 
 // A slow follower finishes its rebuild although the leader has new tombstones to remove all the time.
 func TestSlowRebuildFinishes(t *testing.T) {
-	//test:slow
 	options := []string{"follower.replication.throttled.rate=1000", "replica.fetch.max.bytes=1000"}
 	withCompactedTopic(t, "isr", options, func(t *testing.T, c *Cluster, w *writer) {
 		must(t, w.configure("follower.replication.throttled.replicas", "*"))
@@ -217,7 +216,6 @@ func TestSlowRebuildFinishes(t *testing.T) {
 // A replica is repaired from replicas that have compacted much more, or much less. No deleted key comes back, and no
 // live key is lost.
 func TestRepairFromDifferentlyCompactedReplicas(t *testing.T) {
-	//test:slow
 	for _, victimCompacts := range []bool{false, true} {
 		t.Run(fmt.Sprint(victimCompacts), func(t *testing.T) {
 			withCompactedTopic(t, "isr", nil, func(t *testing.T, c *Cluster, w *writer) {

@@ -39,7 +39,6 @@ func TestLaggingFollowerDoesNotReplaceItsLeader(t *testing.T) {
 
 // Node 2 leads, and is cut off for less than a session. The only replica that could take over is on node 3, and lacks records.
 func TestShortCutElectsNoReplicaThatLacksRecords(t *testing.T) {
-	//test:slow
 	f := func(name string, s twinSchedule, faults ...twinFault) {
 		t.Run(name, func(t *testing.T) {
 			s.racks, s.replicationMode, s.faults = "abcde", "isr", faults
@@ -60,7 +59,6 @@ func TestShortCutElectsNoReplicaThatLacksRecords(t *testing.T) {
 
 // The controller goes on granting leases on the smaller side of a cut, until it misses its majority.
 func TestLeaderThatIsCutOffWithTheControllerStopsAcknowledging(t *testing.T) {
-	//test:slow
 	s := twinSchedule{racks: "abcde", replicas: 3, minISR: 2, replicationMode: "isr"}
 	for node := range 2 {
 		for peer := 2; peer < 5; peer++ {
@@ -74,7 +72,6 @@ func TestLeaderThatIsCutOffWithTheControllerStopsAcknowledging(t *testing.T) {
 
 // Nodes 1 and 3 share no partition, and each partition needs both of its replicas.
 func TestCutFromTheControllerAloneStopsNoWrites(t *testing.T) {
-	//test:slow
 	s := twinSchedule{racks: "abca", replicas: 2, minISR: 2, replicationMode: "isr", placesDescending: true}
 	s.faults = []twinFault{{twinOneLink, 2, 0, period{3 * time.Second, 9500 * time.Millisecond}}}
 	if o := s.run(t, seeds.One(t), true); len(o.producers[acksAllProducer].pauses) > 0 {
@@ -84,7 +81,6 @@ func TestCutFromTheControllerAloneStopsNoWrites(t *testing.T) {
 
 // Node 4 is no voter, so it has to ask one address after another for the controller.
 func TestObserverStartsAlthoughDNSIsSlow(t *testing.T) {
-	//test:slow
 	s := twinSchedule{racks: "abcd", replicas: 3, minISR: 2, replicationMode: "isr", slowDNS: true}
 	s.faults = []twinFault{{twinBlackout, 2, 0, period{3 * time.Second, 5 * time.Second}}}
 	if o := s.run(t, seeds.One(t), true); len(o.defects) > 0 {
@@ -114,7 +110,6 @@ func TestStalledReplicaRejoinsUnderAThrottle(t *testing.T) {
 }
 
 func TestBrieflyFencedReplicaRejoinsUnderAThrottle(t *testing.T) {
-	//test:slow
 	f := func(name string, s twinSchedule, faults ...twinFault) {
 		s.replicationMode, s.throttled, s.faults = "isr", true, faults
 		if o := s.run(t, seeds.One(t), true); len(o.defects) > 0 {

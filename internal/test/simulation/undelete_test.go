@@ -162,7 +162,6 @@ func TestUndeleteAfterARecovery(t *testing.T) {
 
 // Two of the topic's three nodes are replaced while it is deleted, and no balancer makes up for that.
 func TestUndeleteAfterNodesWereReplaced(t *testing.T) {
-	//test:slow
 	withRacks(t, "a b c", keepDeleted("cluster.balancer=off"), func(o *operator) {
 		t := o.t
 		w := o.addPlainWriter(t, 3, map[string]string{"min.insync.replicas": "2"})
@@ -198,7 +197,6 @@ func TestUndeleteAbortsOpenTransactions(t *testing.T) {
 }
 
 func TestDeletedTopicsGiveWay(t *testing.T) {
-	//test:slow
 	f := func(name string, fill func(o *operator, used int64)) {
 		t.Run(name, func(t *testing.T) {
 			withRacks(t, "- - -", keepDeleted("cluster.balancer=off"), func(o *operator) {

@@ -229,7 +229,6 @@ func TestAllDisksFull(t *testing.T) {
 // Unless it is demoted, a broker stays in the ISR as long as one small sync takes less than log.dir.stall.timeout.ms.
 // With a slower disk it leaves the ISR once, and does not rejoin between two syncs.
 func TestSlowDisk(t *testing.T) {
-	//test:slow
 	f := func(name string, slowAfter time.Duration, options []string, wantChanges int) {
 		t.Run(name, func(t *testing.T) {
 			withTopic(t, "isr", options, func(t *testing.T, c *Cluster, w *writer) {
