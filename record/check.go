@@ -175,7 +175,7 @@ func (o *CheckOptions) window() (low, high int64) {
 func claimed(b Batch, o *CheckOptions) error {
 	e := &Error{Kind: InvalidTimestamp, Shown: true, Message: messageTimestamps}
 	i := int32(0)
-	for r, err := range b.Records(maxSnappyBlock) { // The batch is rejected anyway, so a low limit will do.
+	for r, err := range b.Records(wideBuffer) { // The batch is rejected anyway, so a low limit will do.
 		switch {
 		case errors.As(err, new(*Error)):
 			return err

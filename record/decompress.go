@@ -34,8 +34,10 @@ const (
 	maxPooled = 8 << 20
 	// maxLargeBuffers is how many buffers larger than maxPooled may be in use at once; further callers wait. It limits the
 	// cost of decompression bombs on many connections. Legitimate batches are far smaller, and [Check] needs such a
-	// buffer only for snappy blocks of up to maxSnappyBlock.
+	// buffer only for a snappy block, which it has to decompress in one piece.
 	maxLargeBuffers = 1
+	// wideBuffer is the size of the large buffers that are reused. It is sixteen times the default maximum batch size.
+	wideBuffer = 16 << 20
 )
 
 // Buffer holds the output of [Decompress]. Its memory is reused after Release.
@@ -63,7 +65,7 @@ func (b *Buffer) Release() {
 	case b == nil:
 		return
 	case b.large:
-		if cap(b.b) <= maxSnappyBlock {
+		if cap(b.b) <= wideBuffer {
 			pools.wide.Put(&Buffer{b: b.b[:0]})
 		}
 		b.b, b.large = nil, false
@@ -96,8 +98,8 @@ func (b *Buffer) resize(size int) {
 			b.b = append(w.b, b.b...)
 			return
 		}
-		if size < maxSnappyBlock {
-			size = maxSnappyBlock // Make it large enough for later users of the pool.
+		if size < wideBuffer {
+			size = wideBuffer // Make it large enough for later users of the pool.
 		}
 	}
 	grown := make([]byte, len(b.b), size)

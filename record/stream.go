@@ -220,7 +220,7 @@ func openSnappy(src []byte) (stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if largest > maxSnappyBlock {
+	if largest > DefaultMaxDecompressed {
 		return nil, fmt.Errorf("snappy: %w: a block of %d bytes", ErrTooBig, largest)
 	}
 	// Wait for the memory for large blocks here, before taking a codec slot.

@@ -12,9 +12,6 @@ import (
 const (
 	// windowSize is how many decompressed bytes are processed at a time. Most client batches fit in one window.
 	windowSize = 256 << 10
-	// maxSnappyBlock limits a snappy block, which Check has to decompress in one piece. It is sixteen times the default
-	// maximum batch size.
-	maxSnappyBlock = 16 << 20
 )
 
 // codecSlots limit the concurrent decompression of batches that do not fit one window. Decompression is CPU-bound, so

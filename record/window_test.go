@@ -163,8 +163,13 @@ func TestLargeSnappyBlocksAreCheckedOneAtATime(t *testing.T) {
 	}
 	large := batchWithSizes(t, record.None, 17<<20)
 	b := withPayload(large, record.Snappy, s2.EncodeSnappy(nil, large.Payload()))
-	if _, err := record.Check(b, record.CheckOptions{}); kafkaCode(err) != 10 {
+	if _, err := record.Check(b, record.CheckOptions{}); err != nil { // librdkafka writes each batch as one block.
 		t.Errorf("a block of 17 MiB: %v", err)
+	}
+	const tooBig = record.DefaultMaxDecompressed + 1
+	b = withPayload(plain, record.Snappy, append(binary.AppendUvarint(nil, tooBig), make([]byte, tooBig/20)...))
+	if _, err := record.Check(b, record.CheckOptions{}); kafkaCode(err) != 10 {
+		t.Errorf("a block above the limit of a batch: %v", err)
 	}
 }
 
