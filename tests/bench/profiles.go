@@ -23,13 +23,14 @@ var javaJobs []byte
 //go:embed python/jobs.py
 var pythonJobs string
 
-// The backlog is 40 MB, which librdkafka's default queue holds without a pause.
 const (
 	behindTopic, liveTopic = "backlog", "live"
 	jobPartitions          = 4
-	backlogRecords         = 4000
 	backlogRecordBytes     = 10_000
 )
+
+// backlogRecords makes a backlog of 40 MB times -scale. librdkafka's default queue holds 40 MB without a pause.
+func backlogRecords() int { return max(int(4000**scale), 1) }
 
 // job is something that both clients can do. java/Jobs.java says what each one measures.
 type job struct {
@@ -43,11 +44,11 @@ type job struct {
 
 func jobs() []job {
 	return []job{
-		{"catch-up", behindTopic, backlogRecords, 3, nil},
-		{"cold", behindTopic, backlogRecords, 7, []string{"defaults", "clickhouse"}},
+		{"catch-up", behindTopic, backlogRecords(), 3, nil},
+		{"cold", behindTopic, backlogRecords(), 7, []string{"defaults", "clickhouse"}},
 		{"tail", liveTopic, 100, 1, nil},
 		{"transactions", liveTopic, 20, 1, nil},
-		{"share", behindTopic, backlogRecords, 1, []string{"defaults"}},
+		{"share", behindTopic, backlogRecords(), 1, []string{"defaults"}},
 		{"end-offsets", liveTopic, 30, 1, []string{"logstash"}},
 		{"first-write", liveTopic, 1, 3, []string{"defaults"}},
 	}
@@ -204,7 +205,7 @@ func (c cluster) createJobTopics() error {
 		return err
 	}
 	defer client.Close()
-	records, value := make([]*kgo.Record, backlogRecords), make([]byte, backlogRecordBytes)
+	records, value := make([]*kgo.Record, backlogRecords()), make([]byte, backlogRecordBytes)
 	for i := range records {
 		records[i] = &kgo.Record{Topic: behindTopic, Partition: int32(i % jobPartitions), Value: value}
 	}
