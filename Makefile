@@ -22,8 +22,9 @@ TEST       = $(GO) test -json -tags '$(TAGS)' -vet off $(TOOLEXEC) -exec '$(TIME
 marked     = ^($(shell grep -rhE -B 1 --include '*_test.go' '^.//test:(.*,)?$(1)(,|$$)' [a-z]*/ | grep -o 'Test[A-Za-z0-9_]*' | paste -s -d '|' -))$$
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
 ALL_TAGS   = -tags integration,$(TAGS)
-# Tests that start brokers and other clients, by default one package at a time.
-BLACK_BOX  = export $(SHARED) && $(GO) build -tags '$(TAGS)' -o $(TESTED) ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1 -skip '$(call marked,nightly)'
+# Tests that start brokers and other clients, by default one package at a time. They share the binaries that they build.
+BLACK_BOX  = export $(SHARED) TESTED_BINARIES="$(CURDIR)/bin/tested" && rm -rf bin/tested && \
+	$(GO) build -tags '$(TAGS)' -o $(TESTED) ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1 -skip '$(call marked,nightly)'
 TESTED     = bin/barnabas$(TAGS:%=-%)
 FAILED     = || echo "FAIL: go test"
 # These are separate modules, so that only the programs that use them get their dependencies.

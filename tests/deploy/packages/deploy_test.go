@@ -29,7 +29,7 @@ func TestStaticBinaryServesInEmptyRoot(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	binary := filepath.Join(root, "barnabas")
-	buildStatic(t, binary)
+	copyStatic(t, binary)
 	f, err := elf.Open(binary)
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,12 @@ func startInRoot(t *testing.T, root string, stderr io.Writer, args ...string) *p
 	return start(t, cmd)
 }
 
-// buildStatic does what "make static" does, without writing into the tree.
+// copyStatic writes the binary of "make static" to a file.
+func copyStatic(t *testing.T, file string) {
+	t.Helper()
+	node.RunTool(t, "cp", node.BuildOnce(t, "static", func(binary string) { buildStatic(t, binary) }), file)
+}
+
 func buildStatic(t *testing.T, binary string) {
 	t.Helper()
 	line := regexp.MustCompile(`(?m)^static:\n\t@CGO_ENABLED=0 \$\(GO\) (build .*) -o barnabas (\S+)$`).FindStringSubmatch(readRepoFile(t, "Makefile"))

@@ -22,9 +22,12 @@ import (
 
 const mib = 1 << 20
 
+// floodedSystem shows that the broker keeps to its budgets. The other systems must lead to the same budgets.
+const floodedSystem = "cgroup v2 container with its own cgroup namespace"
+
 // cgroupLimitFiles are the files in /proc and /sys with which different systems set a memory limit of 512 MiB.
 var cgroupLimitFiles = map[string]map[string]string{
-	"cgroup v2 container with its own cgroup namespace": {
+	floodedSystem: {
 		"proc/self/cgroup":         "0::/\n",
 		"proc/self/mountinfo":      "605 604 0:26 / /sys/fs/cgroup ro,nosuid,nodev,noexec,relatime - cgroup2 cgroup rw,nsdelegate\n",
 		"sys/fs/cgroup/memory.max": "536870912\n",
@@ -58,14 +61,17 @@ var cgroupLimitFiles = map[string]map[string]string{
 // Clients that send more than the limit at once have to wait, so the broker is not killed.
 func TestBrokerStaysWithinCgroupMemoryLimit(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "barnabas")
-	buildStatic(t, binary)
+	copyStatic(t, binary)
 	for name, files := range cgroupLimitFiles {
 		t.Run(name, func(t *testing.T) {
 			root := rootWith(t, binary, files)
 			var stderr bytes.Buffer
 			serve := node.Serve{Data: "/data", Options: []string{"log.level=debug"}}
 			broker := startInRoot(t, root, &stderr, append([]string{"/barnabas"}, serve.Args()...)...)
-			sendLargeRequests(t, awaitReady(t, broker))
+			address := awaitReady(t, broker)
+			if name == floodedSystem {
+				sendLargeRequests(t, address)
+			}
 			peak := peakMemory(t, broker.PID())
 			must(t, broker.Stop(time.Minute))
 			if want := fmt.Sprintf("msg=memory usable=%d requests=%d coordinators=%d heap=%d\n", 512*mib, 128*mib, 64*mib, 512*mib/5*4); !strings.Contains(stderr.String(), want) {

@@ -9,51 +9,25 @@ import (
 	"testing"
 )
 
-// binary is built once per test program; the go command's cache makes that
-// cheap.
-var binary struct {
-	released bool
-	once     sync.Once
-	file     string
-	err      error
-}
+var asReleased bool
 
 // AsReleased makes a package's tests run the release build, without lock checks. Tests that measure memory or CPU
 // need it. Call it from TestMain.
-func AsReleased() { binary.released = true }
+func AsReleased() { asReleased = true }
 
-func built() (string, error) {
-	binary.once.Do(func() {
-		if file := os.Getenv("BARNABAS_TEST_BINARY"); file != "" {
-			binary.file = file
-			return
-		}
-		root, err := repositoryRoot()
-		if err != nil {
-			binary.err = err
-			return
-		}
-		dir, err := os.MkdirTemp("", "barnabas-tests-")
-		if err != nil {
-			binary.err = err
-			return
-		}
-		binary.file = filepath.Join(dir, "barnabas")
-		tags, env := "ranked", os.Environ()
-		if binary.released {
-			tags, env = "", append(env, "CGO_ENABLED=0")
-		}
-		// Starting from the binary that make linked saves each package a few seconds. The go command replaces it if
-		// it is stale. Use cp, because a file written by this process could be open in another test's child, and
-		// would then fail to execute.
-		_ = exec.Command("cp", filepath.Join(root, "bin", "barnabas-ranked"), binary.file).Run()
-		build := exec.Command("go", "build", "-tags", tags, "-o", binary.file, "./cmd/barnabas")
-		build.Dir, build.Env = root, env
-		if out, err := build.CombinedOutput(); err != nil {
-			binary.err = fmt.Errorf("go build ./cmd/barnabas: %w\n%s", err, out)
-		}
-	})
-	return binary.file, binary.err
+// buildFromTree builds the binary under test, with tags and further environment variables.
+func buildFromTree(t T, file, tags string, env ...string) {
+	t.Helper()
+	root, err := repositoryRoot()
+	must(t, err)
+	// Starting from the binary that make linked saves a few seconds. The go command replaces it if it is stale. Use cp,
+	// because a file written by this process could be open in another test's child, and would then fail to execute.
+	_ = exec.Command("cp", filepath.Join(root, "bin", "barnabas-ranked"), file).Run()
+	build := exec.Command("go", "build", "-tags", tags, "-o", file, "./cmd/barnabas")
+	build.Dir, build.Env = root, append(os.Environ(), env...)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build ./cmd/barnabas: %v\n%s", err, out)
+	}
 }
 
 func repositoryRoot() (string, error) {
@@ -67,11 +41,13 @@ func repositoryRoot() (string, error) {
 // Binary returns the path of the binary, for tests that run commands other than serve.
 func Binary(t T) string {
 	t.Helper()
-	file, err := built()
-	if err != nil {
-		t.Fatal(err)
+	if file := os.Getenv("BARNABAS_TEST_BINARY"); file != "" {
+		return file
 	}
-	return file
+	if asReleased {
+		return BuildOnce(t, "released", func(file string) { buildFromTree(t, file, "", "CGO_ENABLED=0") })
+	}
+	return BuildOnce(t, "ranked", func(file string) { buildFromTree(t, file, "ranked") })
 }
 
 var atExit struct {
@@ -86,14 +62,11 @@ func AtExit(cleanUp func()) {
 	atExit.calls = append(atExit.calls, cleanUp)
 }
 
-// Main runs a package's tests, and removes the binary that they built and what they shared.
+// Main runs a package's tests, and removes what they shared, such as the binary that they built.
 func Main(m *testing.M) {
 	code := m.Run()
 	for _, cleanUp := range atExit.calls {
 		cleanUp()
-	}
-	if binary.file != "" && os.Getenv("BARNABAS_TEST_BINARY") == "" {
-		_ = os.RemoveAll(filepath.Dir(binary.file))
 	}
 	os.Exit(code)
 }

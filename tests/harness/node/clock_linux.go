@@ -25,7 +25,7 @@ func BuildWithShiftedClock(t *testing.T) (program string) {
 			tags = setting.Value
 		}
 	}
-	return buildWithShiftedClock(t, root, root, "-tags="+tags)
+	return BuildOnce(t, "shifted-"+tags, func(file string) { buildWithShiftedClock(t, root, root, "-tags="+tags, file) })
 }
 
 // ReleasedWithShiftedClock is [BuildWithShiftedClock] for a commit.
@@ -33,10 +33,10 @@ func ReleasedWithShiftedClock(t *testing.T, commit string) (program string) {
 	t.Helper()
 	root, err := repositoryRoot()
 	must(t, err)
-	return buildWithShiftedClock(t, root, checkOut(t, root, commit), unoptimized)
+	return BuildOnce(t, "shifted-"+commit, func(file string) { buildWithShiftedClock(t, root, checkOut(t, root, commit), unoptimized, file) })
 }
 
-func buildWithShiftedClock(t *testing.T, root, source, flag string) (program string) {
+func buildWithShiftedClock(t *testing.T, root, source, flag, program string) {
 	t.Helper()
 	added := map[string]string{}
 	for _, name := range []string{"shiftedclock.go", "shiftedclock_" + runtime.GOARCH + ".s"} {
@@ -44,11 +44,9 @@ func buildWithShiftedClock(t *testing.T, root, source, flag string) (program str
 	}
 	overlay, err := json.Marshal(map[string]any{"Replace": added})
 	must(t, err)
-	program = filepath.Join(t.TempDir(), "barnabas")
 	must(t, os.WriteFile(program+".json", overlay, 0o600))
 	RunTool(t, "env", "GOWORK=off", "go", "build", "-C", source, "-buildvcs=false", flag, "-overlay", program+".json",
 		"-ldflags=-w -checklinkname=0", "-o", program, "./cmd/barnabas")
-	return program
 }
 
 // Clock is the clock of one node. Changes apply at once, and outlast restarts. Files keep their true modification times.

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -40,8 +39,7 @@ func Released(t *testing.T, commit string) string {
 	}
 	cache, err := os.UserCacheDir()
 	must(t, err)
-	dir := filepath.Join(cache, "barnabas", "released")
-	file := filepath.Join(dir, commit)
+	file := filepath.Join(cache, "barnabas", "released", commit)
 	if strings.Contains(os.Getenv("GOFLAGS"), "-overlay") { // A build by tools/later has a shifted clock, and must not be cached.
 		file = filepath.Join(t.TempDir(), commit)
 	}
@@ -55,15 +53,11 @@ func Released(t *testing.T, commit string) string {
 		return ""
 	}
 
-	// All commits share one lock, because concurrent builds would each compile their common dependencies.
-	must(t, os.MkdirAll(dir, 0o755))
-	lock, err := os.Create(filepath.Join(dir, "lock"))
-	must(t, err)
-	defer lock.Close()
-	must(t, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
-	if !exists(file) {
-		buildCommit(t, root, commit, file)
-	}
+	// All commits share one directory and so one lock, because concurrent builds would each compile their common dependencies.
+	buildUnlessExists(t, file, func(partial string) {
+		RunTool(t, "env", "GOWORK=off", "go", "build", "-C", checkOut(t, root, commit), "-buildvcs=false", unoptimized, "-ldflags=-w",
+			"-o", partial, "./cmd/barnabas")
+	})
 	return file
 }
 
@@ -78,19 +72,4 @@ func checkOut(t *testing.T, root, commit string) (source string) {
 	RunTool(t, "git", "-C", root, "archive", "-o", archive, commit)
 	RunTool(t, "tar", "-C", source, "-xf", archive)
 	return source
-}
-
-func buildCommit(t *testing.T, root, commit, file string) {
-	t.Helper()
-	source := checkOut(t, root, commit)
-	// An interrupted build must not leave a file with the final name.
-	partial := file + ".partial"
-	must(t, os.RemoveAll(partial))
-	RunTool(t, "env", "GOWORK=off", "go", "build", "-C", source, "-buildvcs=false", unoptimized, "-ldflags=-w", "-o", partial, "./cmd/barnabas")
-	must(t, os.Rename(partial, file))
-}
-
-func exists(file string) bool {
-	_, err := os.Stat(file)
-	return err == nil
 }
