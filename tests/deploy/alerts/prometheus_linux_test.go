@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -27,10 +28,10 @@ const (
 
 // prometheus is a running server and the names of the rules it has loaded.
 type prometheus struct {
-	t        *testing.T
-	rules    []string
-	fired    map[string]bool
-	jmxRules []byte
+	t     *testing.T
+	cmd   *exec.Cmd
+	rules []string
+	fired map[string]bool
 }
 
 // startPrometheus runs Prometheus with the shipped rules. Only durations are changed: expressions and thresholds stay.
@@ -43,21 +44,25 @@ func startPrometheus(t *testing.T, file, job string, targets []string) *promethe
 	for _, m := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(rules, -1) {
 		p.rules = append(p.rules, m[1])
 	}
-	p.jmxRules, err = os.ReadFile("../../../deploy/jmx-rules.yml")
-	must(t, err)
 	dir := t.TempDir()
 	// The scrape timeout cannot exceed the interval, and a scrape may wait a second for a node that is down.
 	config := fmt.Sprintf(`global: {scrape_interval: 1500ms, scrape_timeout: 1500ms, evaluation_interval: 500ms}
-rule_files: [alerts.yml, jmx-rules.yml]
+rule_files: [alerts.yml, recording.yml]
 scrape_configs: [{job_name: %s, static_configs: [{targets: [%s]}]}]
 `, job, strings.Join(targets, ", "))
 	must(t, os.WriteFile(filepath.Join(dir, "alerts.yml"), []byte(rules), 0o644))
-	must(t, os.WriteFile(filepath.Join(dir, "jmx-rules.yml"), p.jmxRules, 0o644))
+	must(t, os.WriteFile(filepath.Join(dir, "recording.yml"), nil, 0o644))
 	must(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o644))
-	cmd := exec.Command(node.Tool(t, "prometheus"), "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+prometheusAddress, "--log.level=warn")
-	cmd.Dir, cmd.Stderr = dir, t.Output()
-	background(t, cmd)
+	p.cmd = exec.Command(node.Tool(t, "prometheus"), "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+prometheusAddress, "--log.level=warn")
+	p.cmd.Dir, p.cmd.Stderr = dir, t.Output()
+	background(t, p.cmd)
 	return p
+}
+
+// setRecordingRules replaces the recording rules of a Prometheus that already answers queries.
+func (p *prometheus) setRecordingRules(rules []byte) {
+	must(p.t, os.WriteFile(filepath.Join(p.cmd.Dir, "recording.yml"), rules, 0o644))
+	must(p.t, p.cmd.Process.Signal(syscall.SIGHUP))
 }
 
 // query returns the label sets of an instant query's result.
@@ -95,9 +100,13 @@ func (p *prometheus) await(expr string) bool {
 // expectKafkaNames waits until every recording rule, and every query of a Kafka dashboard, has data.
 func (p *prometheus) expectKafkaNames() {
 	p.t.Helper()
+	rules, err := os.ReadFile("../../../deploy/jmx-rules.yml")
+	must(p.t, err)
+	p.setRecordingRules(rules)
+	defer p.setRecordingRules(nil) // Evaluating them costs more than the alerts do.
 	queries, err := os.ReadFile("testdata/jmx-queries.txt")
 	must(p.t, err)
-	for _, m := range regexp.MustCompile(`(?m)record: (\w+)|^(max.*)`).FindAllStringSubmatch(string(p.jmxRules)+string(queries), -1) {
+	for _, m := range regexp.MustCompile(`(?m)record: (\w+)|^(max.*)`).FindAllStringSubmatch(string(rules)+string(queries), -1) {
 		if !p.await(m[1] + m[2]) {
 			p.t.Fatalf("%s%s has no data", m[1], m[2])
 		}
@@ -120,21 +129,26 @@ func (p *prometheus) expectFiring(inject func(), alerts ...string) {
 	p.t.Helper()
 	began := time.Now()
 	inject()
-	for end := began.Add(timeout); len(alerts) > 0; time.Sleep(200 * time.Millisecond) {
-		if time.Now().After(end) {
-			active, err := p.query("ALERTS")
-			p.t.Fatalf("these alerts did not fire: %q\nactive alerts: %v %v", alerts, active, err)
+	hasFired := func(alert string) bool {
+		name, matchers, _ := strings.Cut(alert, " ")
+		name = "Barnabas" + name
+		series, _ := p.query(fmt.Sprintf(`count_over_time(ALERTS{alertstate="firing",alertname=%q,%s}[%dms])`, name, matchers, time.Since(began).Milliseconds()+1))
+		if len(series) > 0 {
+			p.fired[name] = true
+			p.t.Logf("%s has fired within %v", name, time.Since(began).Round(100*time.Millisecond))
 		}
-		alerts = slices.DeleteFunc(alerts, func(alert string) bool {
-			name, matchers, _ := strings.Cut(alert, " ")
-			name = "Barnabas" + name
-			series, _ := p.query(fmt.Sprintf(`count_over_time(ALERTS{alertstate="firing",alertname=%q,%s}[%dms])`, name, matchers, time.Since(began).Milliseconds()+1))
-			if len(series) > 0 {
-				p.fired[name] = true
-				p.t.Logf("%s fired after %v", name, time.Since(began).Round(100*time.Millisecond))
-			}
-			return len(series) > 0
-		})
+		return len(series) > 0
+	}
+	for end := began.Add(timeout); len(alerts) > 0; {
+		switch {
+		case hasFired(alerts[0]):
+			alerts = alerts[1:]
+		case time.Now().After(end):
+			active, err := p.query("ALERTS")
+			p.t.Fatalf("these alerts did not fire: %q\nactive alerts: %v %v", slices.DeleteFunc(alerts, hasFired), active, err)
+		default:
+			time.Sleep(200 * time.Millisecond)
+		}
 	}
 }
 
