@@ -20,7 +20,8 @@ import (
 const (
 	pairs             = 5
 	topic             = "good"
-	maxGoodClientWait = 10 * time.Second // The longest that a good client may wait, even on a busy machine. A starved client waits longer.
+	pace              = 50 * time.Millisecond // Five producers together still send a request every 10 ms.
+	maxGoodClientWait = 10 * time.Second      // The longest that a good client may wait, even on a busy machine. A starved client waits longer.
 )
 
 // clients are the well-behaved clients. They report every error, including those that retries would hide.
@@ -105,7 +106,7 @@ func (c *clients) produce(ctx context.Context, addr string, partition int32) {
 		}
 		c.slow(0, time.Since(began), "for an answer to produce")
 		c.produced.Add(1)
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(pace)
 	}
 }
 

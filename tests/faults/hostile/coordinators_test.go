@@ -265,6 +265,7 @@ func (k *existingClients) produce(ctx context.Context, addr string) {
 			return
 		}
 		k.committed.Add(1)
+		time.Sleep(pace)
 	}
 }
 

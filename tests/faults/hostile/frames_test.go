@@ -7,7 +7,10 @@ import (
 	"hash/crc32"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
+
+	"github.com/klauspost/compress/zstd"
 
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -180,22 +183,21 @@ type bomb struct {
 // million records, and millions of tiny ones.
 func bombs(t *testing.T) (all []bomb) {
 	add := func(name string, b []byte) { all = append(all, bomb{name, fit(b)}) }
-	zeros := make([]byte, 127<<20)
-	one := packed(t, record.None, 1, 1)
-	for c := record.Gzip; c <= record.Zstd; c++ {
-		n := 1
-		if c == record.Snappy { // Packs 20 to 1 at best.
-			n = 8
+	zeros, one := make([]byte, 127<<20), uncompressed(t, 1, 1)
+	// addEach adds bombs that decompress to the full size divided by share.
+	addEach := func(share int, codecs ...record.Codec) {
+		pack := func(name string, b record.Batch) {
+			for _, c := range codecs {
+				add(c.String()+", "+name, rewrap(b, c, compress(t, c, b[record.HeaderSize:])))
+			}
 		}
-		payload, err := record.Compress(c, record.DefaultLevel, nil, zeros[:len(zeros)/n])
-		if err != nil {
-			t.Fatal(err)
-		}
-		add(c.String()+", no records", rewrap(one, c, payload))
-		add(c.String()+", one record", packed(t, c, 1, 100<<20/n))
-		add(c.String()+", 500 KB records", packed(t, c, 200/n, 500_000))
-		add(c.String()+", tiny records", packed(t, c, 3_000_000/n, 1))
+		pack("no records", slices.Concat(one[:record.HeaderSize], zeros[:len(zeros)/share]))
+		pack("one record", uncompressed(t, 1, 100<<20/share))
+		pack("500 KB records", uncompressed(t, 200/share, 500_000))
+		pack("tiny records", uncompressed(t, 3_000_000/share, 1))
 	}
+	addEach(1, record.Gzip, record.LZ4, record.Zstd)
+	addEach(8, record.Snappy) // It packs 20 to 1 at best.
 	// A frame that claims a window of 128 MiB, and goes on with one byte
 	// repeated, 128 KiB in four bytes at a time.
 	wide := []byte{0x28, 0xb5, 0x2f, 0xfd, 0, 17 << 3}
@@ -215,8 +217,24 @@ func fit(b []byte) []byte {
 	return rewrap(b, record.Batch(b).Codec(), b[record.HeaderSize:1<<20])
 }
 
-func packed(t *testing.T, c record.Codec, n, size int) []byte {
-	b := record.NewBuilder(record.BuilderOptions{Codec: c})
+// compress is [record.Compress] with a faster zstd encoder. One that saves memory moves its whole window for each block.
+func compress(t *testing.T, c record.Codec, records []byte) []byte {
+	if c == record.Zstd {
+		z, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return z.EncodeAll(records, nil)
+	}
+	payload, err := record.Compress(c, record.DefaultLevel, nil, records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return payload
+}
+
+func uncompressed(t *testing.T, n, size int) record.Batch {
+	b := record.NewBuilder(record.BuilderOptions{})
 	r := record.Record{Value: make([]byte, size)}
 	for range n {
 		if err := b.Add(r); err != nil {

@@ -62,8 +62,8 @@ func TestBadFramesDoNotAffectGoodClients(t *testing.T) {
 		{"names and settings", 1_000, false, badAdmin},
 		{"requests about what there is", 15_000, false, s.targeted},
 	}
-	firstBomb := len(kinds)
-	for _, b := range bombs(t) {
+	firstBomb, bombs := len(kinds), bombs(t)
+	for _, b := range bombs {
 		for _, topic := range []string{badTopic, packTopic} {
 			kinds = append(kinds, kind{b.name + " to " + topic, 8, false, func(r *rand.Rand) []byte { return produce(r, topic, b.batch) }})
 		}
@@ -72,7 +72,7 @@ func TestBadFramesDoNotAffectGoodClients(t *testing.T) {
 	good := startClients(t, n.Addr, maxGoodClientWait)
 	a := &attack{addr: n.Addr, timeout: bombTimeout}
 	a.run(t, seed, 200, false, badBatch) // Warm up the files that stay open.
-	for _, b := range bombs(t) {         // Warm up the decoders too.
+	for _, b := range bombs {            // Warm up the decoders too.
 		if strings.HasSuffix(b.name, "one record") {
 			a.run(t, seed, 8, false, func(r *rand.Rand) []byte { return produce(r, badTopic, b.batch) })
 		}

@@ -29,6 +29,7 @@ type event struct {
 	t            *testing.T
 	ctx          context.Context
 	acknowledged atomic.Int64 // The bystander's records.
+	isCounting   atomic.Bool
 }
 
 // survive runs an event beside the bystander. It then checks that the cluster had no incident, and that the target recovers.
@@ -62,7 +63,7 @@ func (e *event) startBystander(abort func()) (stop func()) {
 	var stopped atomic.Bool
 	var running sync.WaitGroup
 	running.Go(func() {
-		for ; !stopped.Load(); time.Sleep(2 * time.Millisecond) {
+		for ; !stopped.Load(); time.Sleep(e.bystanderPause()) {
 			if err := conn.Produce(q); err != nil {
 				e.t.Errorf("the bystander's record %d: %v", e.acknowledged.Load(), err)
 				abort()
@@ -75,6 +76,23 @@ func (e *event) startBystander(abort func()) (stop func()) {
 		stopped.Store(true)
 		running.Wait()
 	}
+}
+
+// bystanderPause is short only while the bystander's rate matters.
+func (e *event) bystanderPause() time.Duration {
+	if e.isCounting.Load() {
+		return 2 * time.Millisecond
+	}
+	return 30 * time.Millisecond
+}
+
+// countRecords returns how many of the bystander's records are acknowledged during a step.
+func (e *event) countRecords(step func()) int64 {
+	e.isCounting.Store(true)
+	defer e.isCounting.Store(false)
+	before := e.acknowledged.Load()
+	step()
+	return e.acknowledged.Load() - before
 }
 
 var verdict = regexp.MustCompile(`broker fenced|not fencing a broker yet|node is degraded|is stalled|cannot write to a log directory|resigned as`)

@@ -70,13 +70,13 @@ func reconnect(e *event) {
 	const clients, minRecords = 600, 20
 	e.observe("reconnecting", func(unobserved context.Context) error {
 		for unobserved.Err() == nil {
-			before := e.acknowledged.Load()
-			all, err := e.endpoint("reconnecting").Connect(e.ctx, "consumer-g", clients)
+			var all *crowd.Crowd
+			var err error
+			records := e.countRecords(func() { all, err = e.endpoint("reconnecting").Connect(e.ctx, "consumer-g", clients) })
 			all.Close()
 			if err != nil {
 				return err
 			}
-			records := e.acknowledged.Load() - before
 			e.t.Logf("%d records were acknowledged while %d clients connected with %d retries", records, clients, all.Retries.Load())
 			if records < minRecords {
 				return errors.New("an established connection waits behind the handshakes")
@@ -111,9 +111,7 @@ func pollWithoutWaiting(e *event) {
 	all := e.connect(e.ctx, e.t, "polling", clients)
 	stop := startPolling(all)
 	e.observe("polling", func(unobserved context.Context) error {
-		before := e.acknowledged.Load()
-		e.awaitResponses(all, rounds*clients)
-		records := e.acknowledged.Load() - before
+		records := e.countRecords(func() { e.awaitResponses(all, rounds*clients) })
 		<-unobserved.Done()
 		// In a single queue, the bystander would get one turn in each round at most.
 		if e.t.Logf("%d records were acknowledged while each consumer polled %d times", records, rounds); records < 2*rounds {

@@ -10,13 +10,17 @@ import (
 	"math/big"
 	"net"
 	"os"
+	"sync"
 	"time"
 )
+
+// sharedKey is generated once, because that takes seconds.
+var sharedKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 4096) })
 
 // WriteCertificate writes an RSA 4096 key and a self-signed certificate for 127.0.0.1 to one file. It returns the
 // configuration of clients, which use the Java client's key exchange and never resume a session.
 func WriteCertificate(file string) (*tls.Config, error) {
-	key, err := rsa.GenerateKey(rand.Reader, 4096)
+	key, err := sharedKey()
 	if err != nil {
 		return nil, err
 	}
