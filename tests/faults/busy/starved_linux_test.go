@@ -31,6 +31,7 @@ func TestNodesShortOfCPUAreNotDegraded(t *testing.T) {
 		confine(t, n.PID())
 	}
 	stop := startBusyLoops(t, busyLoops)
+	l.Hurry(starvation)
 	time.Sleep(starvation)
 	l.GoesOn("during the starvation")
 	stop()

@@ -126,6 +126,7 @@ func (c *injector) injectFaults(all ...fault) {
 		blocksWrites = blocksWrites || f.blocksWrites
 	}
 	for id, f := range victims {
+		c.ledger.ExpectFault() // Choosing the victims, or another fault, may have taken long.
 		f.inject(c, id)
 	}
 	step("injected")

@@ -84,7 +84,7 @@ func TestUncleanElectionByCommand(t *testing.T) {
 	cli := first.CLI()
 	eventually := func(what string, get func() string, want ...string) {
 		t.Helper()
-		for end := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
+		for end := time.Now().Add(waitTimeout); ; time.Sleep(300 * time.Millisecond) {
 			got, missing := get(), ""
 			for _, w := range want {
 				if !strings.Contains(got, w) {

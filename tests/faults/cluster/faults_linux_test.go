@@ -89,6 +89,7 @@ func (c *injector) killRepeatedly(id int) {
 	for range 2 {
 		c.kill(id)
 		c.Launch(id)
+		c.ledger.ExpectFault()
 	}
 	c.kill(id)
 }

@@ -3,11 +3,11 @@
 package cluster
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log"
 	"maps"
 	"os"
@@ -131,11 +131,6 @@ func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64
 		"max.in.flight.requests.per.connection": 1,
 	}))
 	must(err)
-	var stopped atomic.Bool
-	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin)
-		stopped.Store(true)
-	}()
 	go func() {
 		for e := range out.Events() {
 			if m, ok := e.(*kafka.Message); ok {
@@ -146,7 +141,7 @@ func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64
 			}
 		}
 	}()
-	for ; !stopped.Load(); n++ {
+	for steps := bufio.NewScanner(os.Stdin); steps.Scan(); n++ {
 		for p := range partitions {
 			at := kafka.TopicPartition{Topic: &topic, Partition: int32(p)}
 			for {
@@ -158,7 +153,6 @@ func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64
 				time.Sleep(10 * time.Millisecond)
 			}
 		}
-		time.Sleep(50 * time.Millisecond)
 	}
 	for out.Flush(1000) > 0 {
 	}

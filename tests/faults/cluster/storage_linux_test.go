@@ -66,7 +66,7 @@ func (c *injector) awaitPage(id int, path string, status int, text string) {
 
 func (c *injector) awaitOutput(want string, output func() string) {
 	c.t.Helper()
-	for end := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(300 * time.Millisecond) { // Most outputs cost a process.
 		got := output()
 		if strings.Contains(got, want) {
 			return

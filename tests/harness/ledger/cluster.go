@@ -41,13 +41,16 @@ func (l *Ledger) AwaitInSync(when string) {
 // topic is under-replicated. All nodes must be up and agree, because one that was down may have stale metadata.
 func (l *Ledger) AwaitCopies(least int, when string) {
 	l.t.Helper()
-	for end := time.Now().Add(stepTimeout); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(stepTimeout); ; time.Sleep(pollInterval) {
 		behind := ""
 		for _, b := range l.adminClient.SeedBrokers() {
-			behind += l.underReplicated(b, least)
+			if behind == "" {
+				behind = l.underReplicated(b, least)
+			}
 		}
 		switch {
 		case behind == "":
+			l.ExpectFault()
 			return
 		case time.Now().After(end):
 			l.t.Fatalf("%s: partitions stay under-replicated: %s", when, behind)
@@ -122,9 +125,10 @@ func (l *Ledger) AwaitVoters(want int) {
 	l.t.Helper()
 	committed := l.Quorum().HighWatermark
 	lags := func(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool { return v.LogEndOffset < committed }
-	for end := time.Now().Add(stepTimeout); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(stepTimeout); ; time.Sleep(pollInterval) {
 		q := l.Quorum()
 		if len(q.CurrentVoters) == want && !slices.ContainsFunc(q.CurrentVoters, lags) {
+			l.ExpectFault()
 			return
 		}
 		if time.Now().After(end) {

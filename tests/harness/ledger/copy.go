@@ -66,7 +66,7 @@ func (l *Ledger) copy(ctx context.Context) error {
 		if _, err := s.End(ctx, kgo.TryCommit); err != nil { // An aborted transaction is repeated.
 			return err
 		}
-		time.Sleep(5 * pace) // This still gives many transactions.
+		l.tempo.pause(copierPace)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func (l *Ledger) CheckDefaultMinISR(broker int) {
 	q.Resources = []kmsg.DescribeConfigsRequestResource{
 		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: defaultsTopic, ConfigNames: []string{"min.insync.replicas"}},
 	}
-	for ; ; time.Sleep(50 * time.Millisecond) {
+	for ; ; time.Sleep(pollInterval) {
 		r, err := q.RequestWith(ctx, c.Broker(broker))
 		if err == nil && len(r.Resources[0].Configs) == 1 {
 			if got := *r.Resources[0].Configs[0].Value; got != "2" {

@@ -14,8 +14,9 @@ import (
 
 // externalClient is an external client: a process with its own topic.
 //
-// Its arguments are the brokers, the topic, which is also its group id, and the partition count. It writes numbers
-// from 0 to each partition as an idempotent producer, reads them as a group member, and prints one line per event:
+// Its arguments are the brokers, the topic, which is also its group id, and the partition count. For each empty line of its
+// input, it writes the next number from 0 to each partition as an idempotent producer. It reads them as a group member, and
+// prints one line per event:
 //
 //	acked PARTITION NUMBER
 //	read PARTITION OFFSET NUMBER
@@ -59,6 +60,11 @@ func (l *Ledger) Hire(name string, command func(args ...string) *exec.Cmd) {
 	if err := cmd.Start(); err != nil {
 		l.t.Fatal(err)
 	}
+	go func() {
+		for err := error(nil); err == nil; l.tempo.pause(externalPace) { // The pipe is closed at the end.
+			_, err = in.Write([]byte{'\n'})
+		}
+	}()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -1,5 +1,6 @@
 // Package ledger produces and consumes numbered records while faults are injected into brokers. Every acknowledged
-// record must be present exactly once and in order.
+// record must be present exactly once and in order. The clients run at their full pace around faults, and slowly while the
+// test waits.
 //
 // The package must not depend on which faults are injected.
 package ledger
@@ -24,8 +25,8 @@ const (
 	topic      = "ledger"
 	// stepTimeout is the timeout for any step on a busy machine. It is not a performance target.
 	stepTimeout = 2 * time.Minute
-	// pace gives a few hundred records per second. The tests check ordering, not throughput.
-	pace = 10 * time.Millisecond
+	// pollInterval is the time between questions to the brokers.
+	pollInterval = 50 * time.Millisecond
 	// backlog bounds the records buffered for slow or failed brokers, so that later records do not queue behind
 	// thousands.
 	backlog = 100 * Partitions
@@ -39,6 +40,7 @@ type Ledger struct {
 	sent              atomic.Int64             // Records sent to each partition. Their values count from 0.
 	acked             [Partitions]atomic.Int64 // How many of them are acknowledged.
 	read              [Partitions]atomic.Int64
+	tempo             tempo
 	stop              context.CancelFunc
 	running           sync.WaitGroup
 	replicationFactor int16
@@ -102,7 +104,7 @@ func (l *Ledger) write(ctx context.Context, c *kgo.Client) {
 			c.Produce(context.Background(), &kgo.Record{Topic: topic, Partition: p, Value: strconv.AppendInt(nil, int64(n), 10)}, acknowledged)
 		}
 		l.sent.Store(int64(n + 1))
-		time.Sleep(pace)
+		l.tempo.pause(producerPace)
 	}
 	last, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
@@ -115,7 +117,8 @@ func (l *Ledger) write(ctx context.Context, c *kgo.Client) {
 func (l *Ledger) GoesOn(when string) {
 	l.t.Helper()
 	want := l.sent.Load() + 2 // One record may be in flight.
-	for end := time.Now().Add(stepTimeout); ; time.Sleep(10 * time.Millisecond) {
+	l.tempo.hurry(burst)
+	for end := time.Now().Add(stepTimeout); ; time.Sleep(producerPace.hurried) {
 		waits := ""
 		for p := range l.acked {
 			if a, r := l.acked[p].Load(), l.read[p].Load(); a < want || r < want {
@@ -124,6 +127,7 @@ func (l *Ledger) GoesOn(when string) {
 		}
 		switch {
 		case waits == "":
+			l.ExpectFault()
 			return
 		case l.t.Failed():
 			l.t.FailNow()

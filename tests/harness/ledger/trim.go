@@ -101,6 +101,6 @@ func (l *Ledger) retry(what string, try func(context.Context) error) {
 		if ctx.Err() != nil {
 			l.t.Fatalf("%s: %v", what, err)
 		}
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(pollInterval)
 	}
 }

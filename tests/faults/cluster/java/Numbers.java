@@ -20,7 +20,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
  * ledger defines their protocol.
  */
 public class Numbers {
-  static final Duration PACE = Duration.ofMillis(50);
+  static final Duration PAUSE = Duration.ofMillis(50);
 
   static volatile long written = -1;
 
@@ -33,9 +33,7 @@ public class Numbers {
     reader.start();
     var copier = new Thread(() -> run(() -> copy(args[0], topic, partitions)));
     copier.start();
-    var told = new Thread(() -> run(() -> System.in.read())); // Until there is no more of it.
-    told.start();
-    run(() -> write(args[0], topic, partitions, told));
+    run(() -> write(args[0], topic, partitions));
     reader.join();
     copier.join();
   }
@@ -54,7 +52,7 @@ public class Numbers {
     }
   }
 
-  static void write(String bootstrap, String topic, int partitions, Thread told) throws Exception {
+  static void write(String bootstrap, String topic, int partitions) throws Exception {
     Properties p = properties(bootstrap);
     p.put("linger.ms", "0");
     p.put("request.timeout.ms", "1500");
@@ -64,7 +62,7 @@ public class Numbers {
     p.put("max.in.flight.requests.per.connection", "1");
     try (var out = new KafkaProducer<>(p, new StringSerializer(), new StringSerializer())) {
       long n = 0;
-      for (; told.isAlive(); n++, Thread.sleep(PACE.toMillis())) {
+      for (; System.in.read() >= 0; n++) {
         for (int i = 0; i < partitions; i++) {
           int partition = i;
           long number = n;
@@ -124,7 +122,7 @@ public class Numbers {
         return;
       } catch (KafkaException e) { // The next attempt resumes after the last committed transaction.
         System.err.println("the copier begins anew: " + e);
-        Thread.sleep(PACE.toMillis());
+        Thread.sleep(PAUSE.toMillis());
       }
     }
   }
@@ -166,7 +164,7 @@ public class Numbers {
         }
         out.sendOffsetsToTransaction(records.nextOffsets(), in.groupMetadata());
         out.commitTransaction();
-        Thread.sleep(4 * PACE.toMillis()); // This still leaves many transactions.
+        Thread.sleep(4 * PAUSE.toMillis()); // This still leaves many transactions.
       }
     }
   }
