@@ -45,7 +45,7 @@ func newCluster(t *testing.T) *testCluster {
 		parts: map[model.TopicID]map[int32]*partition.Partition{}, missing: map[model.Partition]bool{},
 	}
 	c.rules = controller.Rules{Config: b, Random: rand.NewChaCha8([32]byte{}), Now: time.Now, Place: func(model.Partition) model.UUID { return model.UUID{7} }}
-	c.apply(controller.Format(), nil)
+	c.apply(controller.Bootstrap(1), nil)
 	c.apply(controller.Register(c.image(), metadata.Broker{ID: 1, Directories: []model.UUID{{7}}}, c.rules.Random))
 	return c
 }

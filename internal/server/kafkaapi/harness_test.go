@@ -86,7 +86,7 @@ func newNode(t testing.TB, options ...string) *node {
 	n.ran.Go(func() { _ = n.server.Run(n.pipes) })
 	n.change(func(i *metadata.Image) ([]metadata.Record, error) {
 		records, err := controller.Register(i, metadata.Broker{ID: 1}, random)
-		return append(controller.Format(), records...), err
+		return append(controller.Bootstrap(1), records...), err
 	})
 	t.Cleanup(n.stop)
 	return n
