@@ -33,7 +33,7 @@ func compile(c ClassPath, from fs.FS, files ...string) (string, error) {
 		return "", fmt.Errorf("%w: %w", ErrMissing, err)
 	}
 	hash, sources := sha256.New(), map[string][]byte{}
-	fmt.Fprintln(hash, javac, c, string(pom))
+	fmt.Fprintln(hash, javac, jars)
 	for _, file := range files {
 		text, err := fs.ReadFile(from, file)
 		if err != nil {

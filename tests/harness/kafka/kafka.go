@@ -4,6 +4,7 @@
 package kafka
 
 import (
+	"crypto/sha256"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -56,7 +57,7 @@ func Jars(c ClassPath) (string, error) {
 		}
 		cache = filepath.Join(user, "barnabas", "kafka")
 	}
-	dir := filepath.Join(cache, string(c))
+	dir := filepath.Join(cache, fmt.Sprintf("%s-%.4x", c, sha256.Sum256(pom))) // Other versions must not find these jars.
 	// The image tests run beside the others, and two Mavens would write the same files. So the whole cache is locked.
 	return dir, fillOnce(cache, dir, func() error { return fetch(c, dir) })
 }
