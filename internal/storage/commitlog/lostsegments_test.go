@@ -3,12 +3,14 @@ package commitlog
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 // The log has the offsets 0 to 31, and lacks its first two segments, which end at 8 and 16.
@@ -162,6 +164,36 @@ func TestDeletedCompactedSegmentDoesNotLookLost(t *testing.T) {
 	after := mustOpen(t, s.clone().fs, Options{RecoveryPoint: s.recoveryPoint, Replicated: true})
 	if damage := mustScrub(t, after); after.Start() != l.Start() || len(damage) > 0 {
 		t.Errorf("the log starts at %d, want %d; damage: %v", after.Start(), l.Start(), damage)
+	}
+}
+
+// Compaction removes the offsets 2 and 3, so the damage begins at 4, after the end of the last intact batch.
+func TestReplaySkipsDamageAfterCompactedGap(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{SegmentBytes: 2 * batchBytes})
+	for i := range 3 {
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, fmt.Sprintf("%d=00", 2*i), fmt.Sprintf("%d=00", 2*i+1)), 2)
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a=00", "b=00"), 2)
+		seal(t, l)
+	}
+	mustClean(t, l)
+	intact := store(t, fs, l)
+	for name, damage := range map[string]func(storedLog){
+		"deleted segment": func(s storedLog) { s.remove(t, 4) },
+		"corrupt batch":   func(s storedLog) { s.flip(t, FileName(4, logSuffix), (batchBytes-2)*8) },
+	} {
+		s := intact.clone()
+		damage(s)
+		l := s.open(t)
+		var replayed []model.Offset
+		skips := 0
+		err := l.Replay(t.Context(), 0, l.End(), func() { skips++ }, func(b record.Batch) error {
+			replayed = append(replayed, b.BaseOffset())
+			return nil
+		})
+		if want := []model.Offset{0, 8, 10}; err != nil || skips != 1 || !slices.Equal(replayed, want) {
+			t.Errorf("%s: batches at %v, want %v; %d skips, %v", name, replayed, want, skips, err)
+		}
 	}
 }
 

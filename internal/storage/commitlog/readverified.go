@@ -103,6 +103,15 @@ func damagedAt(d DamagedRange) error {
 	return fmt.Errorf("%w: offsets %d to %d in %s", ErrDamaged, d.From, d.To-1, d.File())
 }
 
+// damageAfterGap is the [ErrDamaged] of a read that begins in an offset gap, if known damage follows that gap.
+type damageAfterGap struct{ from, segment model.Offset }
+
+func (e *damageAfterGap) Error() string {
+	return fmt.Sprintf("%v: from offset %d in %s", ErrDamaged, e.from, FileName(e.segment, logSuffix))
+}
+
+func (e *damageAfterGap) Unwrap() error { return ErrDamaged }
+
 // readVerified returns a verified view of one segment.
 func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	l.mu.Lock()
@@ -189,7 +198,7 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 	case !v.past:
 		return v, nil
 	case part.cut:
-		return v, fmt.Errorf("%w: from offset %d in %s", ErrDamaged, part.to, FileName(r.base, logSuffix))
+		return v, &damageAfterGap{from: part.to, segment: r.base}
 	case r.last:
 		return bad(r.size, errMissing)
 	case health.tailAccepted:

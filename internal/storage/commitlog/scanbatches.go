@@ -37,6 +37,10 @@ func (l *Log) Replay(ctx context.Context, from, to model.Offset, skipped func(),
 		if !errors.Is(err, ErrDamaged) {
 			return err
 		}
+		if damage, ok := errors.AsType[*damageAfterGap](err); ok && damage.from > from {
+			from = damage.from
+			continue
+		}
 		if end, ok := l.damagedEnd(from); ok {
 			from = end
 			skipped()
