@@ -41,6 +41,7 @@ const (
 	Unsynced     Reason = "the gap is above the recovery point"
 	NeverFetched Reason = "the first leader epoch begins after the gap"
 	Merged       Reason = "compaction merged the segment into an earlier one"
+	Placeholder  Reason = "an empty segment stands for the lost records"
 	EndsEarlier  Reason = "the next segment began earlier when this one was recorded"
 	Assumed      Reason = "the scrubber found the gap, and nothing indicated a loss"
 	Recorded     Reason = "the gap was recorded when it was made"
@@ -110,6 +111,8 @@ func (l *Log) After(s Segment) Gap {
 	case l.has(func(r Record) bool { return r.Base < s.Base && r.Next >= s.Next }):
 		// The segment is an original that a crash during a swap left behind. Compaction removed all its records.
 		return gap(Compacted, Merged)
+	case isRecorded && own.Next == s.Base:
+		return Gap{s.Base, s.Next, Lost, Placeholder}
 	case isRecorded && own.Next < s.Next:
 		return Gap{own.Next, s.Next, Lost, EndsEarlier}
 	case own.Assumed:

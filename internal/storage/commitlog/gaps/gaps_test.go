@@ -37,6 +37,7 @@ func TestGapAfterSegment(t *testing.T) {
 		"epoch after a narrow gap":        {Log{FirstEpochStart: 20}, empty, Unknown, NoEvidence},
 		"epoch after batches":             {Log{FirstEpochStart: wide}, Segment{Base: 10, End: 15, Next: wide, Size: 5}, Unknown, NoEvidence},
 		"leftover original":               {Log{Stored: stored(Record{Size: 1, Next: 20})}, plain, Compacted, Merged},
+		"placeholder":                     {Log{Stored: stored(Record{Base: 10, Next: 10})}, empty, Lost, Placeholder},
 		"assumed":                         {Log{Stored: stored(Record{Base: 10, Size: 5, Next: 20, Assumed: true})}, plain, Unknown, Assumed},
 		"shortened":                       {Log{Stored: stored(Record{Base: 10, Size: 6, Next: 20})}, thinned, Lost, OtherSize},
 		"before its swap":                 {Log{Stored: stored(Record{Base: 10, Size: 4, Next: 20, Pending: true})}, thinned, Unknown, NoEvidence},

@@ -345,7 +345,7 @@ func TestEveryShortHistory(t *testing.T) {
 	for _, why := range slices.Sorted(maps.Keys(seen)) {
 		t.Log(seen[why], why)
 	}
-	for _, why := range []Reason{Unsynced, NeverFetched, EndsEarlier, Assumed, Recorded, OtherSize, Outlived, Fetched, NeverCleaned, Indexed, NoEvidence, NotDeleted} {
+	for _, why := range []Reason{Unsynced, NeverFetched, Placeholder, EndsEarlier, Assumed, Recorded, OtherSize, Outlived, Fetched, NeverCleaned, Indexed, NoEvidence, NotDeleted} {
 		if seen[why] == 0 {
 			t.Errorf("in no history %s", why)
 		}
