@@ -310,7 +310,7 @@ func (f *shareFetchOp) awaitBacklog(now time.Time) bool {
 		if p.err != nil {
 			continue
 		}
-		b := p.partition.Backlog(f.want.Request, wait.Bytes)
+		b := p.partition.Backlog(&p.waiter, f.want.Request, wait.Bytes)
 		reads.Add(fetchwait.Partition{Bytes: b.Bytes, MaxBytes: f.want.MaxBytes})
 		reads.Urgent = b.IsEnough
 		if wait = fetchwait.Decide(limits, reads); wait.For == 0 {

@@ -163,14 +163,16 @@ type Backlog struct {
 	Isolation partition.Isolation
 }
 
-// Backlog measures the bytes that follow the next record to deliver, up to a limit.
-func (p *Partition) Backlog(q sharepartition.Request, limit int) Backlog {
+// Backlog measures the bytes that follow the next record to deliver, up to a limit. Until [Partition.Leave], the waiter is
+// woken if earlier records become available again, as after a release or an expired lock.
+func (p *Partition) Backlog(w *Waiter, q sharepartition.Request, limit int) Backlog {
 	b := Backlog{IsEnough: true, Replica: p.replica, Isolation: isolationOf(p.group.settings.Load())}
 	from, until := model.NoOffset, model.NoOffset
 	p.mu.Lock()
-	if p.mu.machine != nil && p.mu.machine.HasBegun() {
+	if p.mu.err == nil && p.mu.machine != nil && p.mu.machine.HasBegun() {
 		from, _ = p.mu.machine.Next()
 		until = p.mu.machine.Until(q)
+		p.addMeasurerLocked(w, from)
 	}
 	p.mu.Unlock()
 	if from == model.NoOffset {

@@ -219,6 +219,38 @@ func TestWaitingMemberGetsAbandonedRecords(t *testing.T) {
 	}
 }
 
+// Records that are available again count toward MinBytes, although the log has not grown.
+func TestFetchBelowMinBytesIsWokenByAbandonedRecords(t *testing.T) {
+	for name, x := range map[string]struct {
+		write         wire.ErrorCode
+		leaves, woken bool
+	}{
+		"the records are released":   {write: wire.None, woken: true},
+		"the partition is discarded": {write: wire.FencedStateEpoch, woken: true},
+		"the fetch has ended":        {write: wire.None, leaves: true},
+	} {
+		withFixture(t, func(t *testing.T, f *fixture) {
+			a, b := f.join("a"), f.join("b")
+			a.expectDelivery(1)
+			measure := func() Backlog { return b.partition.Backlog(&b.waiter, sharepartition.Request{MaxRecords: 2}, 1000) }
+			if got := measure(); got.Bytes > 0 || got.IsEnough {
+				t.Fatalf("%s: acquired records count as a backlog of %d bytes", name, got.Bytes)
+			}
+			if x.leaves {
+				b.partition.Leave(&b.waiter)
+			}
+			f.Disconnect(&a.connection)
+			f.completeWrite(x.write)
+			if woken := b.woken.Load(); woken != x.woken {
+				t.Errorf("%s: the fetch was woken: %v", name, woken)
+			}
+			if !measure().IsEnough {
+				t.Errorf("%s: the fetch would wait again", name)
+			}
+		})
+	}
+}
+
 func TestWokenFetchThatNeverComesLosesItsTurn(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
 		f.opts.MaxSessions = 3

@@ -269,13 +269,16 @@ func (p *Partition) unlockAndAct() {
 		letters = m.DeadLetters(maxDeadLetters)
 		p.mu.deadLettering = len(letters) > 0
 	}
-	next, counts := p.callNextLocked(), m.TakeCounts()
+	next, measurers, counts := p.callNextLocked(), p.takeMeasurersLocked(), m.TakeCounts()
 	p.setTimerLocked()
 	p.mu.Unlock()
 
 	p.manager.stats.add(counts)
 	if next != nil {
 		next.Wake()
+	}
+	for _, w := range measurers {
+		w.Waker.Wake()
 	}
 	if writes {
 		p.manager.stats.Writes.Add(1)
@@ -288,7 +291,7 @@ func (p *Partition) unlockAndAct() {
 
 // unlockAndDiscard fails whatever waits for the partition, except the acknowledgements whose write is in flight.
 func (p *Partition) unlockAndDiscard() {
-	err, writing, waiters, watch := p.mu.err, p.mu.writing, p.mu.waiters, p.mu.watch
+	err, writing, waiters, watch := p.mu.err, p.mu.writing, append(p.mu.waiters, p.takeMeasurersLocked()...), p.mu.watch
 	failed := p.takeAcksLocked(func(a pendingAck) bool { return a.write != writing })
 	p.mu.waiters, p.mu.watch = nil, nil
 	if p.mu.timer != nil {

@@ -27,6 +27,11 @@ type turns struct {
 	watching  bool
 	isolation partition.Isolation // The isolation level of watch.
 	readable  model.Offset
+
+	// measurers are the fetches that wait for a larger backlog, outside the queue. measuredFrom is the highest offset from
+	// which one of them has measured it.
+	measurers    []*Waiter
+	measuredFrom model.Offset
 }
 
 // unknownEnd is the value of readable that makes the next fetch read the log.
@@ -44,6 +49,8 @@ type Waiter struct {
 	// Guarded by the partition's lock.
 	queued bool
 	called bool // The waiter was woken to take its turn.
+	// measures is set while the waiter is in turns.measurers.
+	measures bool
 }
 
 // hasWorkLocked reports whether a fetch might acquire something now.
@@ -95,9 +102,40 @@ func (p *Partition) dequeueLocked(w *Waiter) {
 	w.queued, w.called = false, false
 }
 
-// Leave takes a fetch out of the queue. Every fetch must call it when it ends.
+// addMeasurerLocked registers a fetch that measures the backlog from an offset.
+func (p *Partition) addMeasurerLocked(w *Waiter, from model.Offset) {
+	if len(p.mu.measurers) == 0 || from > p.mu.measuredFrom {
+		p.mu.measuredFrom = from
+	}
+	if !w.measures {
+		w.measures, p.mu.measurers = true, append(p.mu.measurers, w)
+	}
+}
+
+// takeMeasurersLocked returns the fetches that must measure the backlog again, because earlier records have become available
+// or the partition has been discarded. The queued fetches go first, because they may leave none of those records.
+func (p *Partition) takeMeasurersLocked() []*Waiter {
+	taken := p.mu.measurers
+	if len(taken) == 0 {
+		return nil
+	}
+	from, _ := p.mu.machine.Next()
+	if hasTurn := p.mu.reading || !p.mu.turnEnds.IsZero(); p.mu.err == nil && (hasTurn || from >= p.mu.measuredFrom) {
+		return nil
+	}
+	for _, w := range taken {
+		w.measures = false
+	}
+	p.mu.measurers = nil
+	return taken
+}
+
+// Leave ends the waits of a fetch. Every fetch must call it when it ends.
 func (p *Partition) Leave(w *Waiter) {
 	p.mu.Lock()
+	if w.measures {
+		w.measures, p.mu.measurers = false, slices.DeleteFunc(p.mu.measurers, func(x *Waiter) bool { return x == w })
+	}
 	if !w.queued {
 		p.mu.Unlock()
 		return
