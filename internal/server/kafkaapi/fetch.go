@@ -188,6 +188,19 @@ func (p *fetchPart) hasResult() bool {
 	return p.err != nil || p.read.Diverged != nil || p.read.View.Size() > 0 || p.preferredReplica != model.NoNode
 }
 
+// hasAwaitedOffsets reports whether a follower must get the partition's offsets at once. A new high watermark may unblock its
+// consumers, and DeleteRecords may be waiting until it has the log start offset.
+func (p *fetchPart) hasAwaitedOffsets() bool {
+	c, s := p.cached, &p.read.State
+	switch {
+	case c == nil: // Without a session, every fetch would be answered at once.
+		return false
+	case !c.known: // The partition has just joined the session, as it does in a chain whenever its traffic pauses.
+		return s.FollowerReads || max(p.request.Start, 0) < s.Start
+	}
+	return s.FollowerReads && c.highWatermark < s.HighWatermark || c.logStart < s.Start
+}
+
 // begin reads the request's top-level fields. It returns false for an unknown isolation level.
 func (f *fetchOp) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.call = *c
@@ -308,10 +321,8 @@ func (f *fetchOp) readAll() {
 		case p.err != nil && errors.Is(p.err, tiering.ErrUnavailable):
 		case p.err != nil || p.read.Diverged != nil || p.preferredReplica != model.NoNode:
 			f.reads.Urgent = true
-		case p.read.State.FollowerReads && f.isolation == partition.ReadToLogEnd && p.cached != nil && p.cached.known && p.cached.highWatermark < p.read.State.HighWatermark:
-			f.reads.Urgent = true // The new high watermark may unblock consumers on the follower.
-		case f.isolation == partition.ReadToLogEnd && p.cached != nil && p.cached.known && p.cached.logStart < p.read.State.Start:
-			f.reads.Urgent = true // DeleteRecords may be waiting for this follower.
+		case f.isolation == partition.ReadToLogEnd && p.hasAwaitedOffsets():
+			f.reads.Urgent = true
 		}
 		n := p.read.View.Size()
 		f.exist++

@@ -301,6 +301,57 @@ func TestFollowerLearnsLogStartOffset(t *testing.T) {
 	})
 }
 
+// A partition joins a follower's session after an election or an error, and in a chain whenever its traffic pauses. The session
+// does not know yet what the follower has been told.
+func TestPartitionThatJoinsASessionIsNotHeldBack(t *testing.T) {
+	for name, x := range map[string]struct {
+		change func(*partition.Partition) error
+		isHeld bool
+	}{
+		"nothing waits": {func(*partition.Partition) error { return nil }, true},
+		"DeleteRecords waits": {func(p *partition.Partition) error {
+			_, err := p.DeleteRecords(1)
+			return err
+		}, false},
+		"the follower's consumers wait": {func(p *partition.Partition) error {
+			p.PreferredReadReplica(0, func(model.NodeID) bool { return true })
+			return nil
+		}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newLeaderFixture(t, 1)
+			f.inSync([]model.NodeID{1, 2}, func() {})
+			p := f.parts[model.Partition{Topic: "t", Index: 0}]
+			if _, err := p.Append(batch(t, record.BuilderOptions{}, "v"), false, time.Now()); err != nil {
+				t.Fatal(err)
+			}
+			isHeld := func(meanwhile func(*partition.Partition) error) bool {
+				var answered atomic.Bool
+				var polling sync.WaitGroup
+				defer polling.Wait()
+				polling.Go(func() {
+					f.poll()
+					answered.Store(true)
+				})
+				synctest.Wait()
+				if err := meanwhile(p); err != nil {
+					t.Error(err)
+				}
+				synctest.Wait()
+				return !answered.Load()
+			}
+			f.fetch.Topics = nil
+			f.list(0, 1)
+			if got := isHeld(x.change); got != x.isHeld {
+				t.Errorf("%s: the first fetch is held: %v", name, got)
+			}
+			if !isHeld(func(*partition.Partition) error { return nil }) {
+				t.Errorf("%s: the second fetch is not held", name)
+			}
+		})
+	}
+}
+
 // BenchmarkIdleFollower measures one second of a follower's fetches while no partition changes.
 func BenchmarkIdleFollower(b *testing.B) {
 	f := newLeaderFixture(b, 3333)
