@@ -1,6 +1,7 @@
 package fetcher
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // oneDisk is a broker on which nothing syncs the partitions but the test.
@@ -134,4 +136,30 @@ func TestCatchUpPausesOnlyIfNoSyncPacesIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Until the other fetcher lists a partition that has caught up, it cannot join the ISR. If it has joined, acks=all writes wait.
+func TestHandOverInterruptsLongPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFixture(t)
+		w.follow("idle")
+		w.follow("behind")
+		id, inSync := partitionID{topicID("behind"), 0}, w.fetcher()
+		inSync.applyUpdates()
+		inSync.interruptLongPoll(t.Context())
+		inSync.handOver(inSync.partitions[id], true)
+		catchUp := w.mu.byPartition[id]
+		catchUp.applyUpdates()
+
+		w.opts.Go = func(run func(context.Context)) { go run(t.Context()) }
+		w.opts.Send = func(context.Context, model.NodeID, int, wire.Request) (wire.Response, error) {
+			inSync.applyUpdates() // The leader responds to the waiting fetch when another request arrives.
+			return wire.NewFetchResponse(), nil
+		}
+		catchUp.handOver(catchUp.partitions[id], false)
+		if synctest.Wait(); inSync.partitions[id] == nil {
+			t.Error("the partition waits for the end of the long poll")
+		}
+		time.Sleep(initialBackoff)
+	})
 }

@@ -250,6 +250,9 @@ func (f *fetcher) handOver(x *partitionState, catchUp bool) {
 		all.mu.byPartition[x.id] = next
 	}
 	next.queueUpdate(x.id, x.assignment)
+	if catchUp != f.catchUp { // followSpread interrupts once, after it has moved all its partitions.
+		all.interruptLongPollsLocked()
+	}
 }
 
 // send sends a request on a fetcher's connections.
