@@ -39,11 +39,12 @@ func newMesh(t *testing.T, dir string) *mesh {
 	return m
 }
 
-// adoptProducer makes an unpacked producer directory pass for the original, because a copy would take a random address.
+// adoptProducer makes an unpacked producer directory pass for the original, because a copy would take a random address. It also
+// forgets its stores: the unpacked one has another ID, and after a reboot the producer would wait for the original.
 func (m *mesh) adoptProducer() {
 	name := filepath.Join(m.dir, "producer", "producer.json")
 	if text, err := os.ReadFile(name); err == nil {
-		if err := os.WriteFile(name, regexp.MustCompile(`,"birth":\d+`).ReplaceAll(text, nil), 0o644); err != nil {
+		if err := os.WriteFile(name, regexp.MustCompile(`,"birth":\d+|,"stores":\[.*?\]`).ReplaceAll(text, nil), 0o644); err != nil {
 			m.t.Fatal(err)
 		}
 	}
