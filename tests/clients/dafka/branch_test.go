@@ -237,7 +237,7 @@ func TestDeposedLeaderMakesNoStoreTruncate(t *testing.T) {
 	b.brokers.Stop(follower)
 	m.stores[0].kill() // It gets none of the lost records, so it never has a reason to truncate.
 	topic.write(5, 5, 10)
-	b.brokers.Node(leader).Signal(syscall.SIGSTOP)
+	b.brokers.Node(leader).Pause()
 	m.stores[0].start()
 	b.brokers.Launch(follower)
 	b.await("the follower leads", func() bool {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -19,7 +18,7 @@ func TestLogThatIsMissingEverywhereIsAwaited(t *testing.T) {
 	cli.Run("partition move letters -p 0 --to 2,3 --yes")
 	cli.WithInput(letters).Run("produce letters")
 	follower.Stop()
-	leader.Signal(syscall.SIGSTOP)
+	leader.Pause()
 	restoreLeader, restoreFollower := moveAway(t, leader, "letters-0"), moveAway(t, follower, "letters-0")
 	follower.Again()
 	if _, err := os.Stat(filepath.Join(follower.Data, "letters-0")); err != nil {

@@ -43,7 +43,7 @@ func TestElectionOfALaggingReplicaIsPostponed(t *testing.T) {
 		}
 	}
 	produce()
-	must(t, syscall.Kill(follower.PID(), syscall.SIGSTOP))
+	follower.Pause()
 	produce()
 	_, err = producer.Broker(1).Request(ctx, &kmsg.ElectLeadersRequest{TimeoutMillis: 3000})
 	must(t, err)

@@ -211,6 +211,12 @@ func (n *Node) PID() int {
 // Signal sends a signal to the broker, and does not wait for its effect.
 func (n *Node) Signal(s os.Signal) { n.process.Signal(s) }
 
+// Pause returns when the broker has stopped running, until it gets SIGCONT.
+func (n *Node) Pause() {
+	n.t.Helper()
+	must(n.t, n.process.Pause(time.Minute))
+}
+
 // CPU is the processor time that the broker has used since it was started.
 func (n *Node) CPU() time.Duration {
 	n.t.Helper()

@@ -117,6 +117,18 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 // Signal sends a signal, unless the process has ended.
 func (p *Process) Signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
 
+// Pause sends SIGSTOP, and waits until it has taken effect. The other threads run on until the kernel schedules the one that got
+// the signal, which on a busy machine is long enough to serve requests.
+func (p *Process) Pause(timeout time.Duration) error {
+	p.Signal(syscall.SIGSTOP)
+	for end := time.Now().Add(timeout); mayRun(p.PID()); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			return fmt.Errorf("process %d still runs %v after SIGSTOP", p.PID(), timeout)
+		}
+	}
+	return nil
+}
+
 // Wait is [exec.Cmd.Wait], but may be called repeatedly.
 func (p *Process) Wait() error {
 	<-p.exited
