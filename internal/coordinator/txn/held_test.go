@@ -91,3 +91,53 @@ func TestRequestsAreHeldWithinLimits(t *testing.T) {
 	x.submit(5, x.add)
 	x.expect(0, "5:51")
 }
+
+func TestOnlyRequestsThatChangeAnIDAreHeld(t *testing.T) {
+	adding := func(verifyOnly bool) wire.Request {
+		all := []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTransaction{{TransactionalID: "a", VerifyOnly: verifyOnly}}
+		return &wire.AddPartitionsToTxnRequest{Transactions: all}
+	}
+	for name, c := range map[string]struct {
+		body   wire.Request
+		isHeld bool
+	}{
+		"a new producer":           {&wire.InitProducerIDRequest{TransactionalID: new("a")}, true},
+		"a producer without an id": {&wire.InitProducerIDRequest{}, false},
+		"new partitions":           {adding(false), true},
+		"a verification":           {adding(true), false},
+	} {
+		x := newEndingTransaction(t)
+		if got := x.m.hold(x.now, 2, Request{Body: c.body, MayWait: true}); got != c.isHeld {
+			t.Errorf("%s is held: %v", name, got)
+		}
+	}
+}
+
+// The held requests are a whole transaction, and the beginning of the next.
+func TestHeldRequestSeesTheOneBeforeIt(t *testing.T) {
+	x := newEndingTransaction(t)
+	x.submit(2, x.add)
+	x.submit(3, x.end)
+	x.submit(4, x.add)
+	x.writeMarkers()
+	x.expect(0, "2:0", "3:0")
+	x.expect(maxHold, "4:51")
+}
+
+func TestNumberOfHeldRequestsIsLimited(t *testing.T) {
+	x := newEndingTransaction(t)
+	for range maxAtOnce {
+		x.submit(2, x.add)
+	}
+	x.submit(3, x.add)
+	x.expect(0, "3:51")
+}
+
+func TestHeldRequestDoesNotDelayBackgroundWork(t *testing.T) {
+	x := newEndingTransaction(t)
+	x.submit(2, x.add)
+	x.m.expireAt = x.now
+	if x.submit(0, nil); !x.m.Deadline().After(x.now) {
+		t.Error("the check for expired ids is still due")
+	}
+}

@@ -43,3 +43,13 @@ func TestOutrunFollowersDelayOnlyOtherPartitions(t *testing.T) {
 	f(7, time.Second/2, Wait)
 	f(8, time.Second, Wait)
 }
+
+func TestOnlyLeasesShortenAFollowersWait(t *testing.T) {
+	without, with := State{}, State{lease: lease{until: 1}}
+	if got := without.FollowerWait(time.Minute); got != time.Minute {
+		t.Errorf("without leases: %v", got)
+	}
+	if long, short := with.FollowerWait(time.Minute), with.FollowerWait(time.Millisecond); long >= ContactWindow || short != time.Millisecond {
+		t.Errorf("with leases: %v and %v", long, short)
+	}
+}
