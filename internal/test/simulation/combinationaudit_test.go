@@ -93,14 +93,22 @@ func (a *auditor) image() *metadata.Image {
 
 func (a *auditor) refreshImageLocked() {
 	for _, l := range a.mu.nodes {
-		select {
-		case <-l.started:
-			if l.err == nil && (a.mu.image == nil || l.broker.Image().End() > a.mu.image.End()) {
-				a.mu.image = l.broker.Image()
-			}
-		default:
+		if image := imageOf(l); image != nil && (a.mu.image == nil || image.End() > a.mu.image.End()) {
+			a.mu.image = image
 		}
 	}
+}
+
+// imageOf returns a node's metadata, or nil unless the node has started.
+func imageOf(l *incarnation) *metadata.Image {
+	select {
+	case <-l.started:
+		if l.err == nil {
+			return l.broker.Image()
+		}
+	default:
+	}
+	return nil
 }
 
 // logOfPath returns the log of the audited topic that a path is the directory or a segment of. Files and directories that
@@ -248,7 +256,7 @@ func (a *auditor) forgetSetAside(removed recordSet, disk *vfs.Mem, dir string) {
 }
 
 // checkDurableLocked checks the records that a node has removed at a path. A log that remains on a former replica does
-// not count, because no election would find it.
+// not count in place of a replica's, because no election would find it.
 func (a *auditor) checkDurableLocked(log datadir.LogDir, removed recordSet, node model.NodeID, name string) error {
 	a.refreshImageLocked()
 	id, topic, durable := log.Partition, a.topicLocked(), newRecordSet()
@@ -257,11 +265,17 @@ func (a *auditor) checkDurableLocked(log datadir.LogDir, removed recordSet, node
 	}
 	p := topic.Partitions[id.Index]
 	a.addUploaded(durable, a.mu.image.StorageID(topic.ID), id.Index)
+	holders, formerLeader := append([]model.NodeID{node}, p.Replicas...), model.NoNode
+	// A move can remove a leader whose confirmation of a stray log is on its way. With durability=os the other replicas need
+	// not have synced those records, so the leader's own log must stay, and is checked when it goes.
+	if leader := a.leaderKnownToLocked(node, topic.ID, id.Index); log.Kind == datadir.Stray && leader != model.NoNode && !slices.Contains(holders, leader) {
+		holders, formerLeader = append(holders, leader), leader
+	}
 	var lost []receipt
-	for _, holder := range append([]model.NodeID{node}, p.Replicas...) {
+	for _, holder := range holders {
 		for _, dir := range a.ledger.dirs {
 			// The source of a future replica is on the same node, and may already be stray.
-			if (holder != node || log.Kind == datadir.Future) && a.mu.image.TopicByID(a.topicID) == nil {
+			if holder == formerLeader || (holder != node || log.Kind == datadir.Future) && a.mu.image.TopicByID(a.topicID) == nil {
 				a.addUnadoptedLocked(durable, holder, dir, id)
 			}
 			disk := a.durableLogLocked(holder, dir, id, holder == node)
@@ -281,6 +295,14 @@ func (a *auditor) checkDurableLocked(log datadir.LogDir, removed recordSet, node
 		}
 	}
 	return lossError(lost, p)
+}
+
+// leaderKnownToLocked returns a partition's leader in a node's own metadata, or model.NoNode.
+func (a *auditor) leaderKnownToLocked(node model.NodeID, id model.TopicID, index int32) model.NodeID {
+	if image := imageOf(a.mu.nodes[node]); image != nil && image.TopicByID(id) != nil {
+		return image.TopicByID(id).Partitions[index].Leader
+	}
+	return model.NoNode
 }
 
 func lossError(lost []receipt, p *metadata.Partition) error {
