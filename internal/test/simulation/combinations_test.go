@@ -234,9 +234,9 @@ func (s *combinationRun) form() {
 	s.net.setMaxLatency(s.latency)
 }
 
+// logf notes a step in the form of a node's log line, so that the report of a failure repeats the errors and not the steps.
 func (s *combinationRun) logf(format string, args ...any) {
-	s.t.Helper()
-	s.t.Log(clockTime(time.Now()), fmt.Sprintf(format, args...))
+	fmt.Fprintf(s.t.Output(), "time=%s %s\n", clockTime(time.Now()), fmt.Sprintf(format, args...))
 }
 
 func (s *combinationRun) partitions() []*metadata.Partition {
