@@ -34,15 +34,11 @@ func packages(t *testing.T) string {
 	node.Tool(t, "mvn")
 	dist := t.TempDir()
 	pack := exec.Command("go", "run", "./pack", "-top", "../..", "-out", dist, "-uncompressed", "-binary", node.Binary(t))
-	pack.Dir, pack.Env = top+"/tools/release", append(os.Environ(), "GOWORK=off", mavenOptions())
+	pack.Dir, pack.Env = top+"/tools/release", append(os.Environ(), "GOWORK=off", kafka.MavenOptions())
 	if out, err := pack.CombinedOutput(); err != nil {
 		t.Fatalf("pack: %v\n%s", err, out)
 	}
 	return dist
-}
-
-func mavenOptions() string {
-	return "MAVEN_OPTS=" + kafka.SmallJVM().String() + " " + os.Getenv("MAVEN_OPTS")
 }
 
 // project is a user's directory outside the checkout.
@@ -57,7 +53,7 @@ func newProject(t *testing.T, dist, tests string) *project {
 	p := &project{t: t, dir: t.TempDir()}
 	must(t, os.CopyFS(p.dir, os.DirFS(filepath.Join(top, "packages", tests))))
 	node.RunTool(t, "cp", top+"/packages/fault-api.json", p.dir)
-	p.env = append(os.Environ(), "DIST="+dist, "PATH="+pathWithout(t, "go", "barnabas"), mavenOptions())
+	p.env = append(os.Environ(), "DIST="+dist, "PATH="+pathWithout(t, "go", "barnabas"), kafka.MavenOptions())
 	return p
 }
 

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/barnabas-log/barnabas/tests/harness/node"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // sourceAddr is stored in the archives, and a mirror sends its credentials nowhere else. It is below the harness's ports.
@@ -28,14 +28,11 @@ const sourceAddr = "127.0.0.1:19750"
 
 // openTarget starts the broker in DIR/target, and reserves its source's address, also against other test runs.
 func openTarget(t *testing.T, dir string, more ...string) *load {
-	lock, err := os.OpenFile(filepath.Join(os.TempDir(), "barnabas-mirror-source.lock"), os.O_CREATE|os.O_RDONLY, 0o644)
-	if err == nil {
-		t.Cleanup(func() { lock.Close() })
-		err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
-	}
+	lock, err := process.LockDir(filepath.Join(os.TempDir(), "barnabas-mirror-source"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { lock.Close() })
 	return openBroker(t, filepath.Join(dir, "target"), more...)
 }
 

@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/barnabas-log/barnabas/tests/harness/process"
@@ -64,7 +63,7 @@ func Jars(c ClassPath) (string, error) {
 
 // fillOnce calls fill with a lock on the directory locked, unless some process has already completed dir.
 func fillOnce(locked, dir string, fill func() error) error {
-	lock, err := lockDir(locked)
+	lock, err := process.LockDir(locked)
 	if err != nil {
 		return fmt.Errorf("kafka: %w", err)
 	}
@@ -77,21 +76,6 @@ func fillOnce(locked, dir string, fill func() error) error {
 		return err
 	}
 	return os.WriteFile(done, nil, 0o644)
-}
-
-// lockDir creates a directory, and locks it until the returned file is closed.
-func lockDir(dir string) (*os.File, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, err
-	}
-	f, err := os.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
 }
 
 func fetch(c ClassPath, dir string) error {
@@ -107,11 +91,16 @@ func fetch(c ClassPath, dir string) error {
 		return fmt.Errorf("kafka: %w", err)
 	}
 	cmd := exec.Command(maven, "-q", "-B", "-f", file, "-P", string(c), "dependency:copy-dependencies", "-DoutputDirectory="+dir)
-	cmd.Env = append(os.Environ(), "MAVEN_OPTS="+SmallJVM().String()+" "+os.Getenv("MAVEN_OPTS"))
+	cmd.Env = append(os.Environ(), MavenOptions())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("kafka: fetch %s: %w\n%s", c, err, out)
 	}
 	return nil
+}
+
+// MavenOptions returns the environment variable that runs Maven in a [SmallJVM].
+func MavenOptions() string {
+	return "MAVEN_OPTS=" + SmallJVM().String() + " " + os.Getenv("MAVEN_OPTS")
 }
 
 // JVM is a list of options for java.
@@ -183,17 +172,19 @@ type Broker struct {
 // Start runs a broker on the port with the given server.properties, whose log.dirs is dir/data, and waits until it takes
 // connections. An empty data directory is formatted first. Plugins are directories of classes that the properties name.
 func Start(dir string, port int, properties string, plugins ...string) (*Broker, error) {
-	return Format{"--cluster-id=" + ClusterID}.Start(dir, port, properties, plugins...)
+	return DefaultFormat().Start(dir, port, properties, plugins...)
 }
 
-// ClusterID is the one that [Start] formats with.
-const ClusterID = "AAAAAAAAAAAAAAAAAAAAAQ"
+const clusterID = "AAAAAAAAAAAAAAAAAAAAAQ"
 
 // Format is a list of flags for "kafka-storage format".
 type Format []string
 
+// DefaultFormat is the one that [Start] uses.
+func DefaultFormat() Format { return Format{"--cluster-id=" + clusterID} }
+
 // Standalone makes the node the only voter of a dynamic quorum.
-func Standalone() Format { return Format{"--standalone", "--cluster-id=" + ClusterID} }
+func Standalone() Format { return append(DefaultFormat(), "--standalone") }
 
 // Start is like the function [Start], and formats with these flags.
 func (f Format) Start(dir string, port int, properties string, plugins ...string) (*Broker, error) {
@@ -235,7 +226,7 @@ func (j JVM) Prepare(dir, properties string) (*exec.Cmd, error) {
 		return nil, err
 	}
 	if !isFormatted {
-		format, err := j.java(Server, nil, "kafka.tools.StorageTool", "format", "-t", ClusterID, "-c", file)
+		format, err := j.java(Server, nil, "kafka.tools.StorageTool", "format", "-t", clusterID, "-c", file)
 		if err != nil {
 			return nil, err
 		}

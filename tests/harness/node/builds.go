@@ -4,7 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
+
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // builds is the directory for binaries that are built from the tree. The go command does not cache what it links, so make
@@ -38,11 +39,9 @@ func buildUnlessExists(t T, file string, build func(partial string)) {
 	if exists(file) {
 		return
 	}
-	must(t, os.MkdirAll(filepath.Dir(file), 0o755))
-	lock, err := os.Create(filepath.Join(filepath.Dir(file), "lock"))
+	lock, err := process.LockDir(filepath.Dir(file))
 	must(t, err)
 	defer lock.Close()
-	must(t, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
 	if exists(file) {
 		return
 	}

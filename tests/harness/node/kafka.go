@@ -20,7 +20,7 @@ func StartKafka(t *testing.T, dir string, options ...string) *kafka.Broker {
 // StartKafkaWith is [kafka.Start] for tests. It kills the broker when the test ends.
 func StartKafkaWith(t *testing.T, dir string, port int, properties string, plugins ...string) *kafka.Broker {
 	t.Helper()
-	return StartKafkaFormatted(t, kafka.Format{"--cluster-id=" + kafka.ClusterID}, dir, port, properties, plugins...)
+	return StartKafkaFormatted(t, kafka.DefaultFormat(), dir, port, properties, plugins...)
 }
 
 // StartKafkaFormatted is [StartKafkaWith] with other flags for the format.
