@@ -29,7 +29,7 @@ const (
 	doubtClosed
 )
 
-// doubts are those of a partition since the last periodic head request, whose responses raise them again.
+// doubts are those of a partition since the last head request that was periodic or for a new store. Its responses raise them again.
 type doubts []doubt
 
 // raiseDoubt begins an inquiry, unless the tip has one.

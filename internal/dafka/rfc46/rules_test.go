@@ -349,6 +349,24 @@ func TestBridgeAsksOnlyForRecordsThatItMayLack(t *testing.T) {
 	f(14, had, offer("A", 5, fork, 15), 0) // The store sees the bridge's record, and gives up its shorter branch.
 }
 
+// A store's reader can offer the records before its writer has subscribed to the request for them.
+func TestBridgeRepeatsItsRequestForAStoreThatSubscribesLate(t *testing.T) {
+	had := History{{epoch1.ID, 0, 10, false}, {epoch2.ID, 10, 20, true}}
+	w := NewWriter(startTime, WriterOptions{
+		Address: "W", Store: "cluster", AppendsOnly: true, Log: lineage{Range{20, 20}, []Epoch{epoch1, epoch2}}, History: func(Partition) History { return had },
+	})
+	w.Stored(startTime, partitionP, Holding{Start: 20, End: 20})
+	requestsAfterOffer := func() int {
+		w.Handle(startTime, withDetail(record(DirectHead, "W", "P", "t", 19), Detail{Store: "A", Tips: []Tip{{fork, 19}}}), nil, "R")
+		w.Handle(startTime, withDetail(record(End, "W", "P", "t", 20), Detail{Store: "A"}), nil, "R")
+		return len(slices.DeleteFunc(w.Drain().Sends, func(s Send) bool { return s.Kind != GetBranch }))
+	}
+	same(t, requestsAfterOffer(), 1)
+	same(t, requestsAfterOffer(), 0)
+	w.Subscribed([]byte{byte(GetBranch)})
+	same(t, requestsAfterOffer(), 1)
+}
+
 func TestStoreCopiesABridgesGapOnce(t *testing.T) {
 	log := lineage{Range{0, 30}, []Epoch{epoch1, epoch2, epoch3}}
 	name, whole := epoch2.ID.BranchName(), epoch2.ID.BranchName()+wholeCopySuffix("cluster")
@@ -408,6 +426,7 @@ func TestWriterDoesNotTakeBackTheBranchThatItHasGivenUp(t *testing.T) {
 		w.Stored(startTime, of, log.Holding(of))
 		for range 2 {
 			w.Handle(startTime, withDetail(record(DirectHead, "A", of.Address, "t", 19), Detail{Store: "B", Tips: []Tip{{fork, 19}}}), nil, "R")
+		w.Handle(startTime, withDetail(record(End, "W", "P", "t", 20), Detail{Store: "A"}), nil, "R")
 		}
 		same(t, len(w.Drain().Splits), splits)
 		next := uint64(15)

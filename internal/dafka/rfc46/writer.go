@@ -213,6 +213,9 @@ func (w *Writer) add(p Partition) *writerPartition {
 func (w *Writer) Subscribed(prefix []byte) {
 	w.resendForSubscriber(prefix)
 	if w.opts.AppendsOnly && string(prefix) == string(GetBranch) { // It may have missed the requests that its heads have caused.
+		for _, p := range w.known {
+			p.doubts = nil // A closed doubt would keep the heads from causing its request again.
+		}
 		w.sends = append(w.sends, Send{Message: Message{Kind: GetHeads, Address: w.self}})
 	}
 	if len(prefix) > 1 && len(prefix) <= 1+maxName && Kind(prefix[0]) == ConsumerHello {
