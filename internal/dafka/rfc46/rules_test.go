@@ -426,7 +426,6 @@ func TestWriterDoesNotTakeBackTheBranchThatItHasGivenUp(t *testing.T) {
 		w.Stored(startTime, of, log.Holding(of))
 		for range 2 {
 			w.Handle(startTime, withDetail(record(DirectHead, "A", of.Address, "t", 19), Detail{Store: "B", Tips: []Tip{{fork, 19}}}), nil, "R")
-		w.Handle(startTime, withDetail(record(End, "W", "P", "t", 20), Detail{Store: "A"}), nil, "R")
 		}
 		same(t, len(w.Drain().Splits), splits)
 		next := uint64(15)
