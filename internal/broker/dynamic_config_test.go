@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -134,20 +133,9 @@ func TestClockJumpsLoseNoMetadata(t *testing.T) {
 		var years atomic.Int64
 		now := func() time.Time { return time.Now().AddDate(int(years.Load()), 0, 0) }
 		begin := func() *Broker {
-			cfg, _, err := config.Load(config.Sources{
-				Flags: map[string]string{"http.listen": ""}, Options: []string{"log.dirs=/a"}, MemoryBytes: 1 << 30,
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			b, err := Start(Options{
-				Config: cfg, FS: mem, Log: slog.New(slog.DiscardHandler), Now: time.Now, WallClock: now,
-				Listen: listenIdly,
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			return b
+			o := nodeOptions(t, mem)
+			o.WallClock = now
+			return mustStartWith(t, o)
 		}
 		b := begin()
 		var want int

@@ -75,32 +75,55 @@ func withPreparedBroker(t *testing.T, prepare, f func(w *fixture)) {
 	})
 }
 
+// nodeOptions are the basis of each node in this package's tests. The node has 1 GiB, logs nothing and never gets a connection.
+func nodeOptions(t testing.TB, fs vfs.FS, settings ...string) Options {
+	t.Helper()
+	return nodeOptionsWithMemory(t, fs, 1<<30, settings...)
+}
+
+func nodeOptionsWithMemory(t testing.TB, fs vfs.FS, memoryBytes int64, settings ...string) Options {
+	t.Helper()
+	settings = append([]string{"http.listen="}, settings...)
+	if !slices.ContainsFunc(settings, func(o string) bool { return strings.HasPrefix(o, "log.dirs=") || strings.HasPrefix(o, "log.dir=") }) {
+		settings = append(settings, "log.dirs=/a")
+	}
+	cfg, _, err := config.Load(config.Sources{Options: settings, MemoryBytes: memoryBytes})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Options{Config: cfg, FS: fs, Log: slog.New(slog.DiscardHandler), Now: time.Now, Listen: func(string, string) (net.Listener, error) {
+		return memlisten.New(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092}), nil
+	}}
+}
+
+func mustStart(t testing.TB, fs vfs.FS, settings ...string) *Broker {
+	t.Helper()
+	return mustStartWith(t, nodeOptions(t, fs, settings...))
+}
+
+func mustStartWith(t testing.TB, o Options) *Broker {
+	t.Helper()
+	b, err := Start(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
 func (w *fixture) start() {
 	w.t.Helper()
 	w.mu.listeners = map[string]*memlisten.Listener{}
-	options := append([]string{"connections.max.idle.ms=-1", "http.listen="}, w.options...)
-	if !slices.ContainsFunc(w.options, func(o string) bool { return strings.HasPrefix(o, "log.dirs=") || strings.HasPrefix(o, "log.dir=") }) {
-		options = append(options, "log.dirs=/a")
-	}
-	cfg, _, err := config.Load(config.Sources{Options: options, MemoryBytes: cmp.Or(w.memory, 1<<30)})
-	if err != nil {
-		w.t.Fatal(err)
-	}
 	var fs vfs.FS = vfs.NewFaulty(w.mem, w.recordDiskOp)
 	if w.counter != nil {
 		fs = w.counter.Wrap(w.mem)
 	}
-	w.b, err = Start(Options{
-		Config: cfg, FS: fs, Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: loggers.LowestLevel})), Now: time.Now, Listen: w.listen,
-		ListenHTTP: w.listen, RemoteStore: w.store,
-		Dial: func(_ context.Context, address string) (net.Conn, error) {
-			return w.dialFrom(clientIP, address).conn, nil
-		},
-	})
-	if err != nil {
-		w.t.Fatal(err)
+	o := nodeOptionsWithMemory(w.t, fs, cmp.Or(w.memory, 1<<30), append([]string{"connections.max.idle.ms=-1"}, w.options...)...)
+	o.Log = slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: loggers.LowestLevel}))
+	o.Listen, o.ListenHTTP, o.RemoteStore = w.listen, w.listen, w.store
+	o.Dial = func(_ context.Context, address string) (net.Conn, error) {
+		return w.dialFrom(clientIP, address).conn, nil
 	}
-	w.client = nil
+	w.b, w.client = mustStartWith(w.t, o), nil
 }
 
 // mainClient returns a shared connection, for tests that need only one.

@@ -2,46 +2,14 @@ package broker
 
 import (
 	"errors"
-	"log/slog"
-	"net"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/lib/memlisten"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
-
-// listenIdly returns a listener that never gets a connection.
-func listenIdly(_, _ string) (net.Listener, error) {
-	return memlisten.New(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092}), nil
-}
-
-func start(fs vfs.FS, options ...string) (*Broker, error) {
-	cfg, _, err := config.Load(config.Sources{
-		Flags: map[string]string{"http.listen": ""}, Options: append([]string{"log.dirs=/a"}, options...), MemoryBytes: 1 << 30,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return Start(Options{
-		Config: cfg, FS: fs, Log: slog.New(slog.DiscardHandler), Now: time.Now,
-		Listen: listenIdly,
-	})
-}
-
-func mustStart(t *testing.T, fs vfs.FS, options ...string) *Broker {
-	t.Helper()
-	b, err := start(fs, options...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b
-}
 
 // A node keeps its identity across restarts and starts a new quorum epoch each time. It releases everything when it
 // stops or fails to start; synctest would report a leaked goroutine.
@@ -53,13 +21,13 @@ func TestNodeKeepsIdentityAcrossRestarts(t *testing.T) {
 		if b.NodeID() != 7 {
 			t.Errorf("node %d", b.NodeID())
 		}
-		if _, err := start(mem); !errors.Is(err, vfs.ErrLocked) || !strings.Contains(err.Error(), "in use by another broker") {
+		if _, err := Start(nodeOptions(t, mem)); !errors.Is(err, vfs.ErrLocked) || !strings.Contains(err.Error(), "in use by another broker") {
 			t.Errorf("second broker: %v", err)
 		}
 		if err := b.Stop(); err != nil {
 			t.Error(err)
 		}
-		if _, err := start(mem, "node.id=8"); !errors.Is(err, datadir.ErrIdentity) {
+		if _, err := Start(nodeOptions(t, mem, "node.id=8")); !errors.Is(err, datadir.ErrIdentity) {
 			t.Errorf("another node id: %v", err)
 		}
 		b = mustStart(t, mem)
@@ -99,7 +67,7 @@ func TestOnlyMetadataDirectoryIsRequired(t *testing.T) {
 			return nil
 		})
 		run := func(dirs string) error {
-			b, err := start(fs, "log.dirs="+dirs)
+			b, err := Start(nodeOptions(t, fs, "log.dirs="+dirs))
 			if err == nil {
 				err = b.Stop()
 			}
@@ -126,7 +94,7 @@ func TestUnusableDirectoryErrorsGiveAdvice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := func(fs vfs.FS, want string, options ...string) {
 			t.Helper()
-			b, err := start(fs, options...)
+			b, err := Start(nodeOptions(t, fs, options...))
 			if err == nil {
 				t.Fatal(b.Stop())
 			}
@@ -178,7 +146,7 @@ func TestReorderedLogDirsAreRejected(t *testing.T) {
 		mem := vfs.NewMem()
 		f := func(dirs, want string, more ...string) {
 			t.Helper()
-			b, err := start(mem, append(more, "log.dirs="+dirs)...)
+			b, err := Start(nodeOptions(t, mem, append(more, "log.dirs="+dirs)...))
 			if err == nil {
 				err = errors.Join(errors.New("it starts"), b.Stop())
 			}

@@ -258,7 +258,7 @@ func TestQuotasReachMetrics(t *testing.T) {
 func BenchmarkScrape(b *testing.B) {
 	for _, each := range []bool{false, true} {
 		b.Run(fmt.Sprintf("partitions=10000/each=%v", each), func(b *testing.B) {
-			n, err := start(vfs.NewMem(), fmt.Sprintf("metrics.partitions=%v", each))
+			n, err := Start(nodeOptions(b, vfs.NewMem(), fmt.Sprintf("metrics.partitions=%v", each)))
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -4,13 +4,10 @@ package broker
 
 import (
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
-	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -19,19 +16,11 @@ import (
 // begins with the file modes that an earlier release used.
 func TestMetadataLogIsNotWorldReadable(t *testing.T) {
 	dir := t.TempDir()
-	cfg, _, err := config.Load(config.Sources{Listen: "127.0.0.1:0", Flags: map[string]string{"log.dirs": dir, "http.listen": ""}})
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, start := range []string{"first", "second"} {
-		b, err := Start(Options{Config: cfg, FS: vfs.OS{}, Log: slog.New(slog.DiscardHandler), Now: time.Now})
-		if err != nil {
+		if err := mustStart(t, vfs.OS{}, "log.dirs="+dir).Stop(); err != nil {
 			t.Fatal(err)
 		}
-		if err := b.Stop(); err != nil {
-			t.Fatal(err)
-		}
-		err = filepath.Walk(filepath.Join(dir, datadir.MetadataLog), func(path string, info fs.FileInfo, err error) error {
+		err := filepath.Walk(filepath.Join(dir, datadir.MetadataLog), func(path string, info fs.FileInfo, err error) error {
 			if err != nil {
 				return err
 			}

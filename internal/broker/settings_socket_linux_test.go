@@ -3,7 +3,6 @@ package broker
 import (
 	"crypto/tls"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -14,7 +13,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/test/testport"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -55,27 +53,16 @@ func TestSocketSettings(t *testing.T) {
 	conns := make(chan net.Conn, 1)
 	started := func(spy bool, option string) (*Broker, *net.TCPListener) {
 		t.Helper()
-		cfg, _, err := config.Load(config.Sources{
-			Flags:   map[string]string{"http.listen": ""},
-			Options: []string{"log.dirs=/a", option}, MemoryBytes: 1 << 30,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		var real net.Listener
-		b, err := Start(Options{
-			Config: cfg, FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler), Now: time.Now,
-			Listen: func(string, string) (net.Listener, error) {
-				l, err := net.Listen("tcp", "127.0.0.1:0")
-				if real = l; spy {
-					return recordingListener{l, conns}, err
-				}
-				return l, err
-			},
-		})
-		if err != nil {
-			t.Fatal(err)
+		o := nodeOptions(t, vfs.NewMem(), option)
+		o.Listen = func(string, string) (net.Listener, error) {
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			if real = l; spy {
+				return recordingListener{l, conns}, err
+			}
+			return l, err
 		}
+		b := mustStartWith(t, o)
 		return b, real.(*net.TCPListener)
 	}
 	buffer := func(key string, option int) {
@@ -124,10 +111,6 @@ func TestSocketSettings(t *testing.T) {
 // During a long startup, the node is live but not ready.
 func TestHTTPDuringStartup(t *testing.T) {
 	at := testport.Reserve(t)
-	cfg, _, err := config.Load(config.Sources{Flags: map[string]string{"http.listen": at}, Options: []string{"log.dirs=/a"}, MemoryBytes: 1 << 30})
-	if err != nil {
-		t.Fatal(err)
-	}
 	began, resume := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	slow := vfs.NewFaulty(vfs.NewMem(), func(vfs.Op) error {
@@ -139,11 +122,9 @@ func TestHTTPDuringStartup(t *testing.T) {
 		err error
 	}
 	done := make(chan started)
+	o := nodeOptions(t, slow, "http.listen="+at)
 	go func() {
-		b, err := Start(Options{
-			Config: cfg, FS: slow, Log: slog.New(slog.DiscardHandler), Now: time.Now,
-			Listen: listenIdly,
-		})
+		b, err := Start(o)
 		done <- started{b, err}
 	}()
 	page := func(path string) (int, string) {
@@ -189,19 +170,8 @@ func TestHTTPDuringStartup(t *testing.T) {
 func TestHTTPListener(t *testing.T) {
 	f := func(at string, want bool, options ...string) {
 		t.Helper()
-		cfg, _, err := config.Load(config.Sources{
-			Flags: map[string]string{"http.listen": at}, Options: append(options, "log.dirs=/a"), MemoryBytes: 1 << 30,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		b, err := Start(Options{
-			Config: cfg, FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler), Now: time.Now,
-			Listen: listenIdly,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		o := nodeOptions(t, vfs.NewMem(), append(options, "http.listen="+at)...)
+		b := mustStartWith(t, o)
 		if b.HTTPAddr() != nil != want {
 			t.Errorf("%q: HTTP listener at %v", at, b.HTTPAddr())
 		}
@@ -209,7 +179,7 @@ func TestHTTPListener(t *testing.T) {
 			cl := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 			get := func(path, password string, status int) {
 				t.Helper()
-				scheme := map[bool]string{true: "https://", false: "http://"}[cfg.HTTPTLS]
+				scheme := map[bool]string{true: "https://", false: "http://"}[o.Config.HTTPTLS]
 				req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, scheme+b.HTTPAddr().String()+path, nil)
 				if err != nil {
 					t.Fatal(err)
@@ -228,7 +198,7 @@ func TestHTTPListener(t *testing.T) {
 			}
 			get("/ready/in-sync", "", http.StatusOK)
 			get("/metrics", "castle", http.StatusOK)
-			if cfg.HTTPLogin != "" {
+			if o.Config.HTTPLogin != "" {
 				get("/metrics", "village", http.StatusUnauthorized)
 			}
 			cl.CloseIdleConnections()
@@ -246,21 +216,12 @@ func TestHTTPListener(t *testing.T) {
 // The buffer must be fixed before the first Produce request, because a later limit does not take back what the client may send.
 func TestProduceQuotaLimitsTheReceiveBufferInAdvance(t *testing.T) {
 	//test:norace
-	cfg, _, err := config.Load(config.Sources{Options: []string{"log.dirs=/a", "http.listen="}, MemoryBytes: 512 << 20})
-	if err != nil {
-		t.Fatal(err)
+	o, l := nodeOptionsWithMemory(t, vfs.NewMem(), 512<<20), recordingListener{conns: make(chan net.Conn, 1)}
+	o.Listen = func(string, string) (_ net.Listener, err error) {
+		l.Listener, err = net.Listen("tcp", "127.0.0.1:0")
+		return l, err
 	}
-	w, l := &fixture{t: t}, recordingListener{conns: make(chan net.Conn, 1)}
-	w.b, err = Start(Options{
-		Config: cfg, FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler), Now: time.Now,
-		Listen: func(string, string) (_ net.Listener, err error) {
-			l.Listener, err = net.Listen("tcp", "127.0.0.1:0")
-			return l, err
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := &fixture{t: t, b: mustStartWith(t, o)}
 	defer w.stop()
 	quota := &wire.ClientQuotaRecord{Entity: []wire.ClientQuotaRecordEntityData{{EntityType: "client-id"}}, Key: "producer_byte_rate", Value: 512 << 10}
 	if err := w.b.quorum.Propose(t.Context(), func(*metadata.Image) ([]metadata.Record, error) { return []metadata.Record{{Message: quota}}, nil }); err != nil {
