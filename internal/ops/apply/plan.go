@@ -93,11 +93,10 @@ func NewPlan(ctx context.Context, t Target, f *File, o Options) (*Plan, error) {
 type differ struct {
 	Plan
 	Options
-	want *File
-	have *state
-	errs []error
-	// plannedRules are the topic rules as the plan leaves them.
-	plannedRules topicrule.Set
+	want  *File
+	have  *state
+	errs  []error
+	rules plannedRules
 	// callerSteps invalidate the credentials with which the plan runs.
 	callerSteps []*Step
 	// growing has the replication factors that the plan raises, and lastGrowing is the last of those topics.

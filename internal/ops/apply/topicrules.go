@@ -115,17 +115,9 @@ func (d *differ) topicRules() {
 			d.Steps, d.changedRules = append(d.Steps, s), append(d.changedRules, rule)
 		}
 	}
-	d.plannedRules = rules
-	used := map[string]int{}
-	count := func(topic string, partitions int32) {
-		for _, r := range rules {
-			if r.Matches(topic) {
-				used[r.Pattern] += int(max(partitions, 0))
-			}
-		}
-	}
+	d.rules = plannedRules{Set: rules, byTopic: map[string]int32{}, byPattern: map[string]int{}}
 	for topic, partitions := range d.have.ruledPartitions {
-		count(topic, partitions)
+		d.rules.setPartitions(topic, partitions)
 	}
 	for _, name := range d.want.TopicNames() {
 		have, exists := d.have.Topics[name]
@@ -137,17 +129,42 @@ func (d *differ) topicRules() {
 			before[key] = d.have.inherited(name, key)
 		}
 		maps.Copy(before, have.values())
-		if v := rules.Check(name, before, want.values(), func(r topicrule.Rule) int { return used[r.Pattern] }); v != nil {
-			d.errs = append(d.errs, fmt.Errorf("%w: %w", wire.PolicyViolation, v))
+		if err := d.rules.check(name, before, want); err != nil {
+			d.errs = append(d.errs, err)
 		}
-		count(name, want.Partitions-have.Partitions)
+		d.rules.setPartitions(name, max(want.Partitions, have.Partitions))
 	}
 }
 
-// checkInherited checks a new topic, with the values that it would inherit, by a rule that the cluster does not have yet. Otherwise
-// the plan would fail after it has stored the rule, which --init never changes again. A dry run reports those values (KIP-525).
+// plannedRules are the topic rules as a plan leaves them, with the partitions that count for their totals.
+type plannedRules struct {
+	topicrule.Set
+	byTopic   map[string]int32
+	byPattern map[string]int
+}
+
+func (p *plannedRules) setPartitions(topic string, partitions int32) {
+	for _, r := range p.Set {
+		if r.Matches(topic) {
+			p.byPattern[r.Pattern] += int(partitions - p.byTopic[topic])
+		}
+	}
+	p.byTopic[topic] = partitions
+}
+
+func (p *plannedRules) check(topic string, before topicrule.Topic, after Topic) error {
+	if v := p.Check(topic, before, after.values(), func(r topicrule.Rule) int { return p.byPattern[r.Pattern] }); v != nil {
+		return fmt.Errorf("%w: %w", wire.PolicyViolation, v)
+	}
+	return nil
+}
+
+// checkInherited checks a new topic with the values that it would inherit, which a dry run reports (KIP-525). The cluster cannot do
+// that for a rule that it does not have yet, and it does not add up the default partitions of several topics. Without this check the
+// plan would fail halfway, and after it has stored a rule that --init never changes again.
 func (d *differ) checkInherited(ctx context.Context, t Target, topic admin.NewTopic) error {
-	if d.changedRules.For(topic.Name).Pattern == "" {
+	inheritsPartitions := topic.Partitions == 0 && d.rules.For(topic.Name).Pattern != ""
+	if !inheritsPartitions && d.changedRules.For(topic.Name).Pattern == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -167,10 +184,9 @@ func (d *differ) checkInherited(ctx context.Context, t Target, topic admin.NewTo
 			effective.Config[c.Name] = c.Value
 		}
 	}
-	if v := d.plannedRules.Check(topic.Name, nil, effective.values(), func(topicrule.Rule) int { return 0 }); v != nil {
-		return fmt.Errorf("%w: %w", wire.PolicyViolation, v)
-	}
-	return nil
+	d.rules.setPartitions(topic.Name, 0) // The check adds them.
+	defer d.rules.setPartitions(topic.Name, max(topic.Partitions, effective.Partitions))
+	return d.rules.check(topic.Name, nil, effective)
 }
 
 // values returns those that the definition sets.

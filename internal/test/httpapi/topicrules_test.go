@@ -61,6 +61,17 @@ func TestTopicRulesOfTheManual(t *testing.T) {
 	expectViolation(t, set("team-a.x", "retention.ms", "-1"), "unlimited")
 }
 
+func TestApplyAddsUpDefaultPartitions(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, "num.partitions=4")
+	c.expectApply("topic-rules: {team-a.*: {partitions: {total: 10}}}", "<nil>")
+	c.expectApply("topics: {team-a.x: {}, team-a.y: {}, team-a.z: {partitions: 3}}", "10 partitions in all, not 11")
+	if created := c.export("topics").Topics; len(created) > 0 {
+		t.Errorf("a rejected file has created %v", created)
+	}
+	c.expectApply("topics: {team-a.x: {}, team-a.y: {}, team-a.z: {partitions: 2}}", "<nil>")
+}
+
 func TestOnlyTheClustersOwnTopicsAreExempt(t *testing.T) {
 	t.Parallel()
 	c, ctx := startCluster(t, 3), t.Context()
