@@ -36,8 +36,9 @@ func (h *configHandler) alterConfigs(c *call, q *wire.AlterConfigsRequest) wire.
 			changes[i].add(controller.SetConfig, k.Name, k.Value)
 		}
 	}
-	h.changeConfigs(c, changes, true, q.ValidateOnly)
 	r := wire.NewAlterConfigsResponse()
+	defer h.auth.holdUses(c, r)()
+	h.changeConfigs(c, changes, true, q.ValidateOnly)
 	for i := range changes {
 		x := wire.Extend(&r.Responses)
 		x.ResourceType, x.ResourceName = changes[i].kind, changes[i].name
@@ -56,8 +57,9 @@ func (h *configHandler) incrementalAlterConfigs(c *call, q *wire.IncrementalAlte
 			changes[i].add(controller.ConfigOp(k.ConfigOperation), k.Name, k.Value)
 		}
 	}
-	h.changeConfigs(c, changes, false, q.ValidateOnly)
 	r := wire.NewIncrementalAlterConfigsResponse()
+	defer h.auth.holdUses(c, r)()
+	h.changeConfigs(c, changes, false, q.ValidateOnly)
 	for i := range changes {
 		x := wire.Extend(&r.Responses)
 		x.ResourceType, x.ResourceName = changes[i].kind, changes[i].name

@@ -108,6 +108,20 @@ func (a *accessControl) topicFilter(c *call) func(topic string) bool {
 	}
 }
 
+// topicRequirement is topicFilter for a response that fails as a whole if a topic is hidden. The client needs the right then, so
+// the function records a use.
+func (a *accessControl) topicRequirement(c *call) func(topic string) bool {
+	if a.authorizer() == nil {
+		return nil
+	}
+	of := *c
+	return func(topic string) bool {
+		v := a.evaluateACLs(&of, acl.Describe, acl.Topic, topic)
+		a.recordUse(&of, acl.Describe, acl.Topic, topic, v)
+		return v.Allowed
+	}
+}
+
 // authorizeCreate reports whether the caller may create a topic, by a cluster or a topic ACL.
 func (a *accessControl) authorizeCreate(c *call, topic string) bool {
 	return a.authorizeAllTopics(c, acl.Create, topic) || a.authorizeTopic(c, acl.Create, topic)

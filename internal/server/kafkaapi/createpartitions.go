@@ -14,6 +14,7 @@ import (
 // createPartitions adds partitions to topics (KIP-195). Duplicate topic names are rejected.
 func (h *topicHandler) createPartitions(c *call, q *wire.CreatePartitionsRequest) wire.Response {
 	r := wire.NewCreatePartitionsResponse()
+	defer h.auth.holdUses(c, r)()
 	wants, repeated := morePartitions(q)
 	for _, name := range repeated {
 		h.createdPartitions(r, c, name, invalidRequest("Duplicate topic name."))

@@ -28,6 +28,7 @@ func (h *topicHandler) createTopics(c *call, q *wire.CreateTopicsRequest) wire.R
 		return h.undeleteTopic(c, q)
 	}
 	r := wire.NewCreateTopicsResponse()
+	defer h.auth.holdUses(c, r)()
 	specs := make([]controller.TopicSpec, 0, len(q.Topics))
 	named := make(map[string]int, len(q.Topics))
 	for i := range q.Topics {

@@ -53,7 +53,7 @@ func (h *groupHandler) consumerGroupDescribe(c *call, q *wire.ConsumerGroupDescr
 		one.GroupIDs = parts[i].pick(q.GroupIDs)
 		parts[i].in = h.router.groupInput(c, one)
 	}
-	rights, sees := h.auth.groupOperations(c), h.auth.topicFilter(c)
+	rights, sees := h.auth.groupOperations(c), h.auth.topicRequirement(c)
 	h.router.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			r.Groups[at].ErrorCode = int16(e)

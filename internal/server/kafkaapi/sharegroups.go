@@ -71,7 +71,7 @@ func (h *shareGroupHandler) shareGroupDescribe(c *call, q *wire.ShareGroupDescri
 	for i := range parts {
 		parts[i].in = h.router.groupInput(c, &wire.ShareGroupDescribeRequest{GroupIDs: parts[i].pick(q.GroupIDs)})
 	}
-	rights, sees := h.auth.groupOperations(c), h.auth.topicFilter(c)
+	rights, sees := h.auth.groupOperations(c), h.auth.topicRequirement(c)
 	h.router.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			g := &r.Groups[at]

@@ -135,7 +135,7 @@ func (h *streamsGroupHandler) streamsGroupDescribe(c *call, q *wire.StreamsGroup
 	for i := range parts {
 		parts[i].in = h.router.groupInput(c, &wire.StreamsGroupDescribeRequest{GroupIDs: parts[i].pick(q.GroupIDs), IncludeTopologyDescription: q.IncludeTopologyDescription})
 	}
-	rights, sees := h.auth.groupOperations(c), h.auth.topicFilter(c)
+	rights, sees := h.auth.groupOperations(c), h.auth.topicRequirement(c)
 	h.router.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			g := &r.Groups[at]

@@ -17,21 +17,74 @@ type useSource struct {
 	isClient bool
 	listener string
 	memo     *uses.Memo
+	held     *[]uses.Access // See holdUses.
 }
 
 func (conn *connection) useSource() useSource {
 	switch {
 	case conn.delegated:
-		return useSource{true, uses.HTTP, &conn.uses}
+		return useSource{isClient: true, listener: uses.HTTP, memo: &conn.uses}
 	case conn.payer.isNode || conn.isInternal:
 		return useSource{}
 	}
-	return useSource{true, conn.listener, &conn.uses}
+	return useSource{isClient: true, listener: conn.listener, memo: &conn.uses}
 }
 
 func (a *accessControl) record(c *call, access uses.Access) {
-	if a.uses != nil && c.source.isClient {
+	switch {
+	case a.uses == nil || !c.source.isClient:
+	case c.source.held != nil:
+		*c.source.held = append(*c.source.held, access)
+	default:
 		a.uses.Record(c.source.memo, &uses.Caller{Client: c.caller(), ClientID: c.client, Listener: c.source.listener}, access, c.began)
+	}
+}
+
+// holdUses keeps a call's uses back until the handler has completed r and calls release. A change that r rejects as invalid is no
+// use. Other failures count, because applications rely on errors such as TOPIC_ALREADY_EXISTS, and need the right to get them.
+func (a *accessControl) holdUses(c *call, r wire.Response) (release func()) {
+	var held []uses.Access
+	c.source.held = &held
+	return func() {
+		c.source.held = nil
+		isValid := map[string]bool{}
+		eachOutcome(r, func(name string, code int16) {
+			isValid[name] = isValid[name] || !rejectsAsInvalid(wire.ErrorCode(code))
+		})
+		for _, access := range held {
+			if valid, isNamed := isValid[access.Name]; valid || !isNamed {
+				a.record(c, access)
+			}
+		}
+	}
+}
+
+func rejectsAsInvalid(e wire.ErrorCode) bool {
+	switch e {
+	case wire.InvalidRequest, wire.InvalidConfig, wire.InvalidTopicException, wire.InvalidReplicationFactor, wire.InvalidReplicaAssignment, wire.PolicyViolation:
+		return true
+	}
+	return false
+}
+
+func eachOutcome(r wire.Response, do func(name string, code int16)) {
+	switch r := r.(type) {
+	case *wire.CreateTopicsResponse:
+		for _, x := range r.Topics {
+			do(x.Name, x.ErrorCode)
+		}
+	case *wire.CreatePartitionsResponse:
+		for _, x := range r.Results {
+			do(x.Name, x.ErrorCode)
+		}
+	case *wire.AlterConfigsResponse:
+		for _, x := range r.Responses {
+			do(x.ResourceName, x.ErrorCode)
+		}
+	case *wire.IncrementalAlterConfigsResponse:
+		for _, x := range r.Responses {
+			do(x.ResourceName, x.ErrorCode)
+		}
 	}
 }
 

@@ -63,11 +63,10 @@ func (q *request) mayFollowReferenceTo(s *registry.State, v *registry.Version) b
 
 // authorizeVersion checks that the caller may read a version, whether or not it exists.
 func (q *request) authorizeVersion(s *registry.State, subject string, number int32) error {
-	if q.MayDescribe(q.caller.Identity, registry.TopicOf(subject)) {
-		return nil
-	}
-	if v, err := s.Find(subject, number, true); err == nil && number != registry.LatestVersion && q.mayFollowReferenceTo(s, v) {
-		return nil
+	if number != registry.LatestVersion && !q.MayDescribe(q.caller.Identity, registry.TopicOf(subject)) {
+		if v, err := s.Find(subject, number, true); err == nil && q.mayFollowReferenceTo(s, v) {
+			return nil
+		}
 	}
 	return q.authorize(acl.Describe, subject)
 }

@@ -49,13 +49,23 @@ func (q *request) findByID(s *registry.State) ([]*registry.Version, error) {
 		versions = s.ResolveID(int32(id), s.ResolveAlias(registry.Qualify(q.context, q.params.Get("subject"))))
 	}
 	if len(versions) > 0 {
-		first := versions[0]
+		subject := versions[0].Subject
 		if versions = q.visible(versions); len(versions) > 0 {
+			subject = q.preferred(versions).Subject
+		}
+		// This records the use, or audits the denial. The client must not get that denial, because it reveals that the ID exists.
+		if _ = q.authorize(acl.Describe, subject); len(versions) > 0 {
 			return versions, nil
 		}
-		_ = q.authorize(acl.Describe, first.Subject) // Only the audit log gets the denial, because it reveals that the ID exists.
 	}
 	return nil, registry.Errorf(registry.CodeNoSchema, "Schema %.40s not found, or you lack the ACL DESCRIBE on the topics of its subjects", text)
+}
+
+// preferred returns the version of the subject that the client has named, or else the first.
+func (q *request) preferred(versions []*registry.Version) *registry.Version {
+	_, wanted := registry.SplitSubject(q.params.Get("subject"))
+	i := slices.IndexFunc(versions, func(v *registry.Version) bool { return v.Subject == registry.ContextOf(v.Subject)+wanted })
+	return versions[max(i, 0)]
 }
 
 func (q *request) getSchema() (any, error) {
@@ -64,9 +74,7 @@ func (q *request) getSchema() (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		_, wanted := registry.SplitSubject(q.params.Get("subject"))
-		i := slices.IndexFunc(versions, func(v *registry.Version) bool { return v.Subject == registry.ContextOf(v.Subject)+wanted })
-		return q.formatted(s, versions[max(i, 0)])
+		return q.formatted(s, q.preferred(versions))
 	})
 }
 
