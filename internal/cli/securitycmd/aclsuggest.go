@@ -12,12 +12,9 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
-	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/apply"
 	"github.com/barnabas-log/barnabas/internal/ops/usereport"
-	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/uses"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 func newACLSuggestCmd(f *connect.Flags) *cobra.Command {
@@ -40,7 +37,7 @@ Comments list those uses. Review the file: it also allows what a client should n
 			var existing []usereport.Resource
 			err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
 				if report, err = usereport.Fetch(ctx, a.Cluster(), uses.Query{}); err == nil {
-					existing, err = existingResources(ctx, a)
+					existing, err = usereport.ExistingResources(ctx, a)
 				}
 				return err
 			})
@@ -55,29 +52,10 @@ Comments list those uses. Review the file: it also allows what a client should n
 	return cmd
 }
 
-// existingResources finds the names that may belong to a client which has been idle all along.
-func existingResources(ctx context.Context, a *admin.Client) (all []usereport.Resource, _ error) {
-	topics, topicsErr := a.Topics(ctx)
-	for _, t := range topics {
-		all = append(all, usereport.Resource{Type: acl.Topic, Name: t.Name})
-	}
-	groups, groupsErr := a.Groups(ctx)
-	for _, g := range groups {
-		all = append(all, usereport.Resource{Type: acl.Group, Name: g.Group})
-	}
-	acls, err := a.ACLs(ctx)
-	for _, x := range acls {
-		if !x.Deny {
-			all = append(all, usereport.Resource{Type: acl.ResourceType(x.Resource), Name: x.Name, Principal: x.Principal, IsPrefix: x.Prefixed})
-		}
-	}
-	return all, errors.Join(topicsErr, groupsErr, adminerr.Except(err, wire.SecurityDisabled))
-}
-
 func printSuggestion(cmd *cobra.Command, f *connect.Flags, r *uses.Report, s usereport.Suggestion) error {
 	comments := []string{
 		"The cluster has " + usereport.Coverage(r) + ". A job that has not run since is missing.",
-		"A client that lists topics, or subscribes to a pattern, will see only the topics that its ACLs name.",
+		"A client that lists topics, or subscribes to a pattern, will see only the topics that it may describe.",
 		"The existing ACLs are left out, so apply this file without --prune.",
 	}
 	for _, text := range r.Warnings {

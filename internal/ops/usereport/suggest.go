@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -21,15 +20,6 @@ const (
 	// maxLiterals bounds the ACLs for random names that get no prefix. The next name will be another one anyway.
 	maxLiterals = 20
 )
-
-// Resource is a topic or group that exists, or the resource of an ACL.
-type Resource struct {
-	Type acl.ResourceType
-	Name string
-	// Principal and IsPrefix are those of an ACL.
-	Principal string
-	IsPrefix  bool
-}
 
 // Suggestion holds the ACLs that the cluster lacks. Each use is allowed already, or by one of them, or has a comment.
 type Suggestion struct {
@@ -51,7 +41,12 @@ type series struct {
 // cover another user's resource.
 func Suggest(r *uses.Report, since int64, existing []Resource) Suggestion {
 	var s Suggestion
-	needs, writers := map[series][]string{}, map[string]bool{}
+	needs, writers, listers := map[series][]string{}, map[string]bool{}, map[string]bool{}
+	for i := range r.Uses {
+		if u := &r.Uses[i]; u.IsListing && u.Type == acl.Topic && u.Last >= since {
+			listers[u.User] = true
+		}
+	}
 	for i := range r.Uses {
 		u := &r.Uses[i]
 		if !u.HasResource() || u.Verdict == uses.Allowed || u.Last < since {
@@ -62,6 +57,11 @@ func Suggest(r *uses.Report, since int64, existing []Resource) Suggestion {
 		switch why := whyNot(u); {
 		case why == "":
 			needs[key] = append(needs[key], u.Name)
+			// A tool that lists the topics and then reads their settings must still find them. Most other rights imply Describe.
+			if listers[u.User] && u.Type == acl.Topic && (u.Operation == acl.DescribeConfigs || u.Operation == acl.AlterConfigs) {
+				key.operation = acl.Describe
+				needs[key] = append(needs[key], u.Name)
+			}
 		case key.origin == uses.Random:
 			s.comment(key, beginningWith(key.stem), why)
 		default:
@@ -115,8 +115,11 @@ func (s *Suggestion) comment(key series, what, why string) {
 
 func (s *Suggestion) add(key series, names []string, owners *owners) {
 	a := admin.ACL{Principal: acl.Principal(key.user), Resource: int8(key.kind), Operation: int8(key.operation), Host: acl.Wildcard}
-	if key.origin != uses.Chosen && len(names) >= minSeries || key.origin == uses.Random && key.kind != acl.Topic {
+	if key.origin == uses.Random || key.origin == uses.Numbered && len(names) > 1 {
 		why := owners.whyNoPrefix(key)
+		if why == "" && len(names) < minSeries && (key.origin == uses.Numbered || key.kind == acl.Topic) {
+			why = fmt.Sprintf("a prefix needs %d such names", minSeries)
+		}
 		if why == "" {
 			a.Name, a.Prefixed = key.stem, true
 			s.ACLs = append(s.ACLs, a)
@@ -138,68 +141,4 @@ func isImplied(a admin.ACL, granted map[admin.ACL]bool) bool {
 		a.Operation = int8(o)
 		return granted[a]
 	})
-}
-
-// owners knows whose each name is.
-type owners struct {
-	isPartial bool
-	names     map[acl.ResourceType][]string // Sorted.
-	// principals are those that have touched a name. They map to true if they read or write it, or have an ACL for it.
-	principals map[Resource]map[string]bool
-	prefixes   []Resource
-}
-
-func newOwners(r *uses.Report, since int64, existing []Resource) *owners {
-	o := &owners{isPartial: r.IsPartial, names: map[acl.ResourceType][]string{}, principals: map[Resource]map[string]bool{}}
-	note := func(kind acl.ResourceType, name, principal string, isOwner bool) {
-		key := Resource{Type: kind, Name: name}
-		if o.principals[key] == nil {
-			o.principals[key], o.names[kind] = map[string]bool{}, append(o.names[kind], name)
-		}
-		o.principals[key][principal] = o.principals[key][principal] || isOwner
-	}
-	for _, x := range existing {
-		if note(x.Type, x.Name, x.Principal, x.Principal != ""); x.IsPrefix {
-			o.prefixes = append(o.prefixes, x)
-		}
-	}
-	for i := range r.Uses {
-		// Each application was anonymous before it got its user, so that makes no owner.
-		if u := &r.Uses[i]; u.HasResource() && (u.User != uses.Anonymous || u.Last >= since) {
-			note(u.Type, u.Name, acl.Principal(u.User), u.ReadsOrWrites() && u.User != uses.Anonymous)
-		}
-	}
-	for _, names := range o.names {
-		slices.Sort(names)
-	}
-	return o
-}
-
-// whyNoPrefix says why a stem must not become a prefixed ACL, or returns "".
-func (o *owners) whyNoPrefix(key series) string {
-	switch {
-	case len(key.stem) < minPrefixBytes:
-		return "the prefix is too short"
-	case o.isPartial:
-		return "the prefix may cover resources that you may not describe"
-	}
-	self, names := acl.Principal(key.user), o.names[key.kind]
-	for _, x := range o.prefixes {
-		if x.Type == key.kind && x.Principal != self && strings.HasPrefix(key.stem, x.Name) {
-			return fmt.Sprintf("the prefix lies within one of %q", x.Principal)
-		}
-	}
-	for i, _ := slices.BinarySearch(names, key.stem); i < len(names) && strings.HasPrefix(names[i], key.stem); i++ {
-		principals := o.principals[Resource{Type: key.kind, Name: names[i]}]
-		for _, other := range slices.Sorted(maps.Keys(principals)) {
-			if other != self && principals[other] {
-				return fmt.Sprintf("the prefix covers %q of %q", names[i], other)
-			}
-		}
-		// Having described a name is not enough, or a tool's look at all topics would make them its own.
-		if isOwner, hasTouched := principals[self]; !isOwner && (!hasTouched || key.operation != acl.Describe) {
-			return fmt.Sprintf("the prefix covers %q, which this user has neither read nor written", names[i])
-		}
-	}
-	return ""
 }

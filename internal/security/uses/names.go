@@ -19,18 +19,29 @@ const (
 const (
 	minRandomDigits = 5
 	minRandomHex    = 8
+	// A long word with many numbers in it is an id such as a ULID. A chosen word seldom has more than a year and a version.
+	minMixedBytes, minMixedNumbers = 20, 4
 )
+
+func isRandom(word string) bool {
+	if isNumber(word) {
+		return len(word) >= minRandomDigits
+	}
+	return len(word) >= minRandomHex && strings.Trim(word, "0123456789abcdefABCDEF") == "" ||
+		len(word) >= minMixedBytes && len(strings.FieldsFunc(word, unicode.IsLetter)) >= minMixedNumbers
+}
+
+func isNumber(word string) bool { return strings.Trim(word, "0123456789") == "" }
 
 // Stem returns what precedes a name's first random word, or else its first number. A chosen name has no stem.
 func Stem(name string) (stem string, origin Origin) {
 	at := 0
 	for word := range strings.FieldsFuncSeq(name, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
 		at += strings.Index(name[at:], word)
-		isNumber := strings.Trim(word, "0123456789") == ""
 		switch {
-		case isNumber && len(word) >= minRandomDigits, len(word) >= minRandomHex && strings.Trim(word, "0123456789abcdefABCDEF") == "":
+		case isRandom(word):
 			return name[:at], Random
-		case isNumber && origin == Chosen:
+		case isNumber(word) && origin == Chosen:
 			stem, origin = name[:at], Numbered
 		}
 		at += len(word)

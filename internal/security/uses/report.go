@@ -68,6 +68,9 @@ func (p Page) Report(q Query, v View) *Report {
 	if q.Unused {
 		selected := Query{Since: q.Since}.selectFrom(p.Uses, nil)
 		r.UnusedTopics, r.UnusedACLs = v.unusedTopics(selected), v.unusedACLs(selected)
+		if slices.ContainsFunc(v.Topics, func(name string) bool { return !v.MayDescribe(acl.Topic, name) }) {
+			r.markPartial()
+		}
 		return r
 	}
 	isAsked := func(listener string) bool { return strings.EqualFold(listener, q.Listener) }
@@ -76,13 +79,19 @@ func (p Page) Report(q Query, v View) *Report {
 	}
 	selected := q.selectFrom(p.Uses, v.ACLs.Roles())
 	r.Uses = slices.DeleteFunc(selected, func(u Use) bool { return u.HasResource() && !v.MayDescribe(u.Type, u.Name) })
-	r.IsPartial = len(r.Uses) < len(selected) && q.Topics == nil && q.ACLs == nil // A query must not reveal that a hidden name is in use.
+	if len(r.Uses) < len(selected) && q.Topics == nil && q.ACLs == nil { // A query must not reveal that a hidden name is in use.
+		r.markPartial()
+	}
 	for i := range r.Uses {
 		if u := &r.Uses[i]; u.HasResource() {
 			u.Verdict = v.judge(u)
 		}
 	}
 	return r
+}
+
+func (r *Report) markPartial() {
+	r.IsPartial, r.Warnings = true, append(r.Warnings, "the resources that you may not describe are left out")
 }
 
 func (q Query) selectFrom(all []Use, roles map[string]acl.Role) []Use {
