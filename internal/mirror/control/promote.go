@@ -175,7 +175,7 @@ func (p *promotion) selectTopics(ctx context.Context) (err error) {
 		case t.State == metadata.MirrorPaused:
 			addOnce(&p.blockers, "topic %s is paused: resume it first", t.Name)
 		case p.remote.Topics[t.Name] == nil:
-			addOnce(&p.blockers, "the source no longer has the topic %s: %s", t.Name, mirror.DeletedRemedy(p.name))
+			addOnce(&p.blockers, "the source has deleted the topic %s, or does not grant DESCRIBE on it: grant that, or %s", t.Name, mirror.DeletedRemedy(p.name))
 		case s.Failed > 0:
 			addOnce(&p.blockers, "topic %s has failed in %s", t.Name, s.Error)
 		}

@@ -12,7 +12,7 @@ func mirrorMetrics() []metric {
 		{"mirror_fetched_bytes_total", counter, "Bytes fetched from the source. Compare its rate with the throttle and the link.", byMirror},
 		{"mirror_skipped_offsets_total", counter, "Offsets that the source deleted before they were mirrored. " +
 			"If it rises, raise the throttle or the source's retention.", byMirror},
-		{"mirror_offsets_age_seconds", gauge, "On the active controller: how long ago the source had the mirrored group offsets. " +
+		{"mirror_offsets_age_seconds", gauge, "On the active controller: how long ago the source had the mirrored group offsets, or at least how long this controller has tried. " +
 			"After a failover, consumers repeat the work of that time.", byMirror},
 		{"mirror_errors", gauge, "On the active controller: steps that fail, such as copying new topics or settings. " +
 			"If it stays above 0, run barnabas mirror status.", byMirror},
