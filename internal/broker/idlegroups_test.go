@@ -78,6 +78,36 @@ func TestAbandonedGroupsDoNotHideLiveOnes(t *testing.T) {
 	})
 }
 
+// The other groups have more lag, and are at first as active as these two.
+func TestLatestGroupsWithoutMembersStayVisible(t *testing.T) {
+	withPreparedBroker(t, prepareForIdleState, func(w *fixture) {
+		w.createReadTopic()
+		w.createTopic("quiet")
+		w.produceValues("quiet", "v")
+		for i := range metrics.MaxLagSeries + 200 {
+			w.commitAll(fmt.Sprint("abandoned-", i), 0)
+		}
+		time.Sleep(time.Second)
+		w.commitAt("flink", "quiet", 0)
+		w.startShareGroupAt("workers", idleRecords-1)
+		for _, epoch := range []int32{0, -1} { // A member joins and leaves.
+			q := wire.NewShareGroupHeartbeatRequest()
+			q.GroupID, q.MemberID, q.MemberEpoch, q.SubscribedTopicNames = "workers", "m", epoch, []string{"t"}
+			w.succeed(q, 1)
+		}
+		expect := func(isActive int) {
+			t.Helper()
+			w.expectSeries(map[string]int{`group_lag_records{group="(flink|workers)"`: 2, fmt.Sprint(`group_active{group="(flink|workers)"} `, isActive): 2})
+		}
+		expect(1)
+		w.restart()
+		time.Sleep(time.Minute)
+		expect(1)
+		time.Sleep(20 * time.Minute)
+		expect(0)
+	})
+}
+
 // Each timestamp is read once, and one scrape reads only so many. The lags that wait for theirs are absent.
 func TestScrapesShareTheLookupsOfIdleGroups(t *testing.T) {
 	const groups = 800
@@ -113,6 +143,26 @@ func TestUnknownLagIsAbsent(t *testing.T) {
 		w.expectSeries(map[string]int{`group_lag_records{.*} 1`: 1, `group_lag_seconds{`: 0})
 		w.setDiskHook(nil)
 		w.expectSeries(map[string]int{`group_lag_seconds{.*} 6\d`: 1})
+	})
+}
+
+// The partitions without a leader may have records that have waited for days.
+func TestLagInSecondsIsAbsentWhileAPartitionIsOffline(t *testing.T) {
+	withPreparedBroker(t, prepareForIdleState, func(w *fixture) {
+		w.createTopic("t")
+		w.produceValues("t", "v")
+		for i := range int32(idlePartitions - 1) {
+			offline := wire.NewPartitionRecord()
+			offline.TopicID, offline.PartitionID, offline.Leader = w.b.Image().Topic("t").ID, i+1, -1
+			offline.Replicas, offline.Isr = []int32{99}, []int32{99}
+			w.propose(offline)
+		}
+		w.awaitCoordinator(groupCoordinator, "g")
+		w.commitAll("g", 0)
+		time.Sleep(time.Minute)
+		w.expectSeries(map[string]int{`group_lag_records{.*} 1`: 1, `group_lag_seconds{`: 0})
+		time.Sleep(time.Hour) // This lower bound is enough for the alert.
+		w.expectSeries(map[string]int{`group_lag_seconds{.*} 36\d\d`: 1})
 	})
 }
 

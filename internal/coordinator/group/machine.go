@@ -105,6 +105,7 @@ func (m *Machine) apply(o coordinator.Origin, recordType int16, value []byte) er
 	if recordType == offsetRecord || recordType == legacyOffsetRecord {
 		return m.offsets.applyOffset(o, value)
 	}
+	m.recordTime = o.Timestamp
 	for _, p := range m.protocols {
 		if known, err := p.applyRecord(recordType, value); known {
 			return err

@@ -32,6 +32,7 @@ type shard struct {
 	now          time.Duration // The elapsed time since the machine was loaded. All timers use this scale.
 	millis       int64         // The time to stamp with, in Unix milliseconds.
 	expiryMillis int64         // The time used for offset expiry, in milliseconds since 1970.
+	recordTime   int64         // The timestamp of the record that is being applied, in Unix milliseconds.
 	timers       timers
 
 	cause any // The input or the *timer that is being handled.

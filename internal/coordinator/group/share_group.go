@@ -15,6 +15,8 @@ type shareGroup struct {
 	assignedAt      int64 // When the target assignment was computed, in Unix milliseconds; 0 means never.
 	members         map[string]*shareMember
 	targets         map[string]assign.Assignment
+	// lastLeftAt is when a member last left, in Unix milliseconds, or 0. For monitoring it stands for the latest commit.
+	lastLeftAt int64
 	// partitions says which partitions have state at the share coordinator. It is nil if the log has no such record.
 	partitions *sharePartitions
 

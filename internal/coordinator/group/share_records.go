@@ -129,6 +129,7 @@ func (m *shareManager) applyMember(k *wire.ShareGroupMemberMetadataRecordKey, v 
 	switch c := m.shareOf(k.GroupID, v == nil); {
 	case c == nil:
 	case v == nil:
+		c.lastLeftAt = m.recordTime
 		m.charge(c.setMember(k.MemberID, nil))
 	default:
 		member := c.copyOf(k.MemberID)

@@ -20,7 +20,7 @@ const (
 	// HasMembers means that the group has members.
 	HasMembers Activity = iota
 	// Commits means that the group has no members, but has committed within RecentCommit. Consumers that assign partitions to
-	// themselves, such as Flink's, never join their group.
+	// themselves, such as Flink's, never join their group. A share group counts if it had a member in that time.
 	Commits
 	// Idle means that the group is abandoned, or that its consumers are down.
 	Idle
@@ -33,8 +33,8 @@ const RecentCommit = 15 * time.Minute
 // responses to ListGroups and OffsetFetch, and its lists are in no particular order.
 type Summary struct {
 	Counts map[TypeAndState]int64
-	// ShareGroups are missing from Topics, because the share coordinator has their positions.
-	ShareGroups map[string]Activity
+	// ShareGroups have neither a topic nor positions, because the share coordinator has those.
+	ShareGroups []TopicPositions
 	Topics      []TopicPositions
 	// Omitted are the groups that [Summarize.OmitsIdle] has selected.
 	Omitted []string
@@ -59,7 +59,7 @@ type Position struct {
 }
 
 func (m *Machine) summarize(q Summarize) *Summary {
-	s := &Summary{Counts: map[TypeAndState]int64{}, ShareGroups: map[string]Activity{}}
+	s := &Summary{Counts: map[TypeAndState]int64{}}
 	for _, g := range m.groups {
 		listed := m.protocolOf(g).listing(g)
 		s.Counts[TypeAndState{listed.GroupType, listed.GroupState}]++
@@ -67,7 +67,7 @@ func (m *Machine) summarize(q Summarize) *Summary {
 		case activity == Idle && q.OmitsIdle != nil && q.OmitsIdle(g.id):
 			s.Omitted = append(s.Omitted, g.id)
 		case g.share != nil:
-			s.ShareGroups[g.id] = activity
+			s.ShareGroups = append(s.ShareGroups, TopicPositions{Group: g.id, Activity: activity, CommittedAt: g.share.lastLeftAt})
 		default:
 			s.Topics = m.appendPositions(s.Topics, g, activity)
 		}
@@ -79,8 +79,12 @@ func (m *Machine) activityOf(g *group) Activity {
 	if !m.protocolOf(g).isEmpty(g) {
 		return HasMembers
 	}
+	since := m.millis - RecentCommit.Milliseconds()
+	if g.share != nil && g.share.lastLeftAt > since {
+		return Commits
+	}
 	for _, t := range g.offsets {
-		if t.committedAt > m.millis-RecentCommit.Milliseconds() {
+		if t.committedAt > since {
 			return Commits
 		}
 	}

@@ -15,12 +15,12 @@ func groupMetrics() []metric {
 	return []metric{
 		{"group_lag_records", gauge, "Consumer lag in records: the records after the group's committed offsets, in the topic's partitions whose leader responds. In an assigned partition without a committed offset, all records count. For a share group, it is the records that are not yet acknowledged or archived. The group's coordinator reports it. If it grows, add consumers or find out why they are slow. Delete an unused group with barnabas group delete.", labels},
 		{"group_lag_seconds", gauge, "Consumer lag in seconds: the age of the oldest unread record by its timestamp, or 0 if there is none. " +
-			"It is absent while that timestamp is unknown. If it grows by 1 each second, the group is stalled: check that its consumers run.", labels},
+			"Below an hour, it is absent while a partition's timestamp is unknown. If it grows by 1 each second, the group is stalled: check that its consumers run.", labels},
 		{"group_lag_missed_records", gauge, "Records that were deleted before the group had read them, until it commits again. If it is not 0, raise the topic's retention, or find out why the consumers are slow.", labels},
-		{"group_active", gauge, "1 if the group has members or has committed in the last 15 minutes. If it is 0, start its consumers, " +
+		{"group_active", gauge, "1 if the group has members or has committed in the last 15 minutes, or if a share group had members then. If it is 0, start its consumers, " +
 			"or delete the group.", labels[:1]},
 		{"group_lags_hidden", gauge, "Pairs of group and topic whose lag is not exported. Groups with members, other active groups " +
-			"and idle groups each get the 1000 pairs with the most lag, but half of the idle pairs are those that committed last. " +
+			"and idle groups each get the 1000 pairs with the most lag, but without members, half are those that committed last. " +
 			"If it is not 0, delete unused groups; barnabas group lag --all lists all of them.", nil},
 	}
 }
@@ -57,7 +57,7 @@ func (c *scrape) collectGroups(s sink) {
 		}
 		send("group_lag_records", float64(l.records))
 		send("group_lag_missed_records", float64(l.missed))
-		if since, isComplete := times[i].oldest(); isComplete || c.age(since) > alertingLag.Seconds() {
+		if since, isComplete := times[i].oldest(); isComplete && !l.isPartial || c.age(since) > alertingLag.Seconds() {
 			send("group_lag_seconds", c.age(since))
 		}
 	}

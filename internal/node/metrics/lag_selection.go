@@ -128,10 +128,10 @@ func compareLags(a, b lag) int {
 	return cmp.Or(cmp.Compare(b.records, a.records), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
 }
 
-// compareOthers is compareLags, except that idle groups with any lag go by their latest commits. A group whose consumers have
-// crashed has less lag than the groups that were abandoned before it.
+// compareOthers is compareLags, except that groups with some lag and no members go by their latest commits. A group that is stuck,
+// or whose consumers have crashed, may have less lag than the groups that were abandoned before it.
 func compareOthers(a, b lag) int {
-	if a.Activity == group.Idle && a.records > 0 && b.records > 0 && a.CommittedAt != b.CommittedAt {
+	if a.Activity != group.HasMembers && a.records > 0 && b.records > 0 && a.CommittedAt != b.CommittedAt {
 		return cmp.Compare(b.CommittedAt, a.CommittedAt)
 	}
 	return compareLags(a, b)

@@ -2,7 +2,6 @@ package metrics
 
 import (
 	"context"
-	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/model"
@@ -12,25 +11,25 @@ import (
 // shareLags returns the unmeasured lags of the share groups, whose positions are their start offsets. Unlike the distance
 // from the start offset, their lag leaves out records that are already acknowledged (KIP-1226).
 func (c *scrape) shareLags(summaries []*group.Summary) (all []lag) {
-	var used, unused []string
+	var groups []group.TopicPositions
 	for _, s := range summaries {
-		for name, activity := range s.ShareGroups {
-			if activity == group.Idle {
-				unused = append(unused, name)
-			} else {
-				used = append(used, name)
+		groups = append(groups, s.ShareGroups...)
+	}
+	var names []string
+	byName := make(map[string]*group.TopicPositions, len(groups))
+	for activity := range group.Idle + 1 { // The time may not suffice for all.
+		for i := range groups {
+			if g := &groups[i]; g.Activity == activity {
+				names, byName[g.Group] = append(names, g.Group), g
 			}
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), lagTimeout)
 	defer cancel()
-	for i, g := range c.API.ShareGroupOffsets(ctx, slices.Concat(used, unused)) { // The time may not suffice for all.
-		activity := group.Idle
-		if i < len(used) {
-			activity = group.HasMembers
-		}
+	for _, g := range c.API.ShareGroupOffsets(ctx, names) {
 		for _, t := range g.Topics {
-			l := lag{TopicPositions: &group.TopicPositions{Group: g.GroupID, Topic: t.TopicName, Activity: activity}}
+			l := lag{TopicPositions: new(*byName[g.GroupID])}
+			l.Topic = t.TopicName
 			for _, p := range t.Partitions {
 				if wire.ErrorCode(p.ErrorCode) != wire.None {
 					l.isPartial = true
