@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -26,7 +27,7 @@ const dialNoticeDelay = time.Second
 type dialer struct {
 	bootstrap []string // Given by the user; other addresses are advertised by brokers.
 	notes     io.Writer
-	advised   *sync.Map // Shared by the dialers of a command that polls.
+	advised   *syncmap.Map // Shared by the dialers of a command that polls.
 	mu        struct {
 		sync.Mutex
 		connected bool                   // Some address has been reached.
@@ -34,8 +35,8 @@ type dialer struct {
 	}
 }
 
-func newDialer(named []string, notes io.Writer, advised *sync.Map) *dialer {
-	d := &dialer{bootstrap: named, notes: notes, advised: cmp.Or(advised, new(sync.Map))}
+func newDialer(named []string, notes io.Writer, advised *syncmap.Map) *dialer {
+	d := &dialer{bootstrap: named, notes: notes, advised: cmp.Or(advised, new(syncmap.Map))}
 	d.mu.failing = map[string]*time.Timer{}
 	return d
 }

@@ -14,7 +14,6 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,6 +26,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/clientconfig"
 	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 )
 
@@ -39,8 +39,8 @@ type Flags struct {
 	ClusterName string
 	Timeout     time.Duration
 	JSON        bool
-	quiet       bool      // Suppresses notes during shell completion.
-	advised     *sync.Map // The addresses about which this run of a command has printed advice. Set by check.
+	quiet       bool         // Suppresses notes during shell completion.
+	advised     *syncmap.Map // The addresses about which this run of a command has printed advice. Set by check.
 	// cluster and properties name the source of the connection settings, which the other flags extend.
 	cluster, properties string
 	overrides           []string // The values of -X.
@@ -90,7 +90,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 
 // check validates the flags and normalizes the broker addresses.
 func (f *Flags) check() error {
-	f.advised = new(sync.Map)
+	f.advised = new(syncmap.Map)
 	if f.Timeout <= 0 {
 		return usage.Errorf("--timeout %s: want more than 0", f.Timeout)
 	}

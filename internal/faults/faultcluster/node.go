@@ -5,13 +5,13 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/broker"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/faults/machine"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -51,7 +51,7 @@ func (n *node) update(change func(*state)) {
 type incarnation struct {
 	node        *node
 	machine     *machine.Run
-	listeners   sync.Map // The *listener of each port number.
+	listeners   syncmap.Map // The *listener of each port number.
 	cancelStart chan struct{}
 	started     chan struct{} // Closed when broker or err is set.
 	broker      *broker.Broker

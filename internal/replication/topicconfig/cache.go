@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -23,7 +23,7 @@ type resolved struct {
 	image  *metadata.Image
 	broker *config.Broker
 	backed map[string]string // See controller.BackedRetention.
-	topics sync.Map          // Maps a topic name to its *config.Topic.
+	topics syncmap.Map       // Maps a topic name to its *config.Topic.
 }
 
 // Get returns the effective configuration of a topic.

@@ -3,11 +3,11 @@ package registryclient
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/remedy"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 )
 
 // maxUnknown limits the unknown IDs in a cache, because any record can name one.
@@ -16,7 +16,7 @@ const maxUnknown = 10_000
 // Cache holds what the registry has confirmed, so the registry's size bounds it. Callers with the same key share one lookup, and do
 // not wait for those of other keys.
 type Cache[K comparable, V any] struct {
-	entries    sync.Map
+	entries    syncmap.Map
 	unknown    atomic.Int32 // It counts the unknown IDs since they were last removed.
 	unknownTTL time.Duration
 }

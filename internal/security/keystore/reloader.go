@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 )
 
 // checkInterval is the minimum interval between checks for changed files, which happen at handshakes.
@@ -27,7 +28,7 @@ type Reloader struct {
 	renewed     func(error)
 	revocations atomic.Pointer[Revocations]
 	// tracked maps a net.Conn to the verified chains of its peer.
-	tracked sync.Map
+	tracked syncmap.Map
 
 	mu        sync.Mutex
 	settings  *config.TLS

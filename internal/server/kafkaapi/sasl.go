@@ -8,13 +8,13 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
@@ -32,7 +32,7 @@ type authnHandler struct {
 	secret        []byte // The random secret that is passed to [authn.Users].
 	passwords     authn.PasswordVerifier
 	httpAuthCache atomic.Pointer[httpAuth]
-	tokens        sync.Map // Maps a listener name to its *issuer.
+	tokens        syncmap.Map // Maps a listener name to its *issuer.
 }
 
 // authTimeout is how long a client may take to authenticate.

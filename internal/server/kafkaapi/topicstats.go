@@ -1,11 +1,11 @@
 package kafkaapi
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -24,7 +24,7 @@ type TopicTraffic struct {
 
 // topicStats maps the names of the topics with traffic to their counters.
 type topicStats struct {
-	byName sync.Map
+	byName syncmap.Map
 	count  atomic.Int64
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -38,7 +39,7 @@ type BalancerOptions struct {
 type Balancer struct {
 	imageChanged wake.Signal
 	latest       atomic.Pointer[controller.Round] // Nil unless this node is the active controller.
-	dirMoves     sync.Map                         // The set of replicas that the balancer has asked brokers to move between directories.
+	dirMoves     syncmap.Map                      // The set of replicas that the balancer has asked brokers to move between directories.
 }
 
 type replica struct {

@@ -3,13 +3,13 @@ package active
 import (
 	"bytes"
 	"context"
-	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -18,7 +18,7 @@ import (
 // heartbeats and pings count while the quorum's event loop is busy or waits for a disk. The zero value is ready for
 // concurrent use.
 type Health struct {
-	logDirs sync.Map // Maps model.NodeID to the broker's latest report on its log directories.
+	logDirs syncmap.Map // Maps model.NodeID to the broker's latest report on its log directories.
 	mu      struct {
 		lockorder.Mutex[lockorder.NodeHealth]
 		judge    *nodehealth.Judge

@@ -1,17 +1,17 @@
 package active
 
 import (
-	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 	"github.com/barnabas-log/barnabas/model"
 )
 
 // startingBrokers follows the metadata on every node, so that a new controller knows which brokers registered with its
 // predecessor and are still recovering their logs. The zero value is ready for use.
 type startingBrokers struct {
-	seen sync.Map // Maps model.NodeID to incarnation.
+	seen syncmap.Map // Maps model.NodeID to incarnation.
 }
 
 type incarnation struct {

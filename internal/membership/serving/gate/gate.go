@@ -4,11 +4,11 @@ package gate
 
 import (
 	"maps"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
 	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -22,7 +22,7 @@ type Gate struct {
 	state     atomic.Pointer[serving.State]
 	contacts  atomic.Pointer[map[model.NodeID]*contact] // Copied when a broker is added.
 	reachedAt latest
-	lagging   sync.Map // Maps a LedPartition to its [nodehealth.PartitionKey].
+	lagging   syncmap.Map // Maps a LedPartition to its [nodehealth.PartitionKey].
 }
 
 type contact struct{ fetchedAt, followedAt, respondedAt latest }
