@@ -6,7 +6,7 @@
 // one minute if it has no deadline.
 package admin
 
-// Most of this package's tests are in internal/test/client/admin.
+// Most of this package's tests are in internal/test/client.
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package barnabastest
+package barnabastest_test
 
 import (
 	"os"
@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/barnabas-log/barnabas/barnabastest"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -15,7 +16,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func checkStart(t *testing.T, settings ...string) {
-	c := conn.New(Start(t, settings...).Address(), conn.Options{})
+	c := conn.New(barnabastest.Start(t, settings...).Address(), conn.Options{})
 	defer c.Close()
 	r, err := c.Do(t.Context(), wire.NewMetadataRequest())
 	if err != nil || len(r.(*wire.MetadataResponse).Brokers) != 1 {
@@ -34,7 +35,7 @@ func TestStartOnDisk(t *testing.T) {
 }
 
 func TestCluster(t *testing.T) {
-	for _, b := range Cluster(t, 3) {
+	for _, b := range barnabastest.Cluster(t, 3) {
 		c := conn.New(b.Address(), conn.Options{})
 		r, err := c.Do(t.Context(), wire.NewDescribeClusterRequest())
 		if err != nil || len(r.(*wire.DescribeClusterResponse).Brokers) != 3 {
@@ -46,7 +47,7 @@ func TestCluster(t *testing.T) {
 
 func TestClusterOnDisk(t *testing.T) {
 	dir := t.TempDir()
-	Cluster(t, 2, "log.dirs="+dir)
+	barnabastest.Cluster(t, 2, "log.dirs="+dir)
 	if _, err := os.Stat(filepath.Join(dir, "2", "meta.properties")); err != nil {
 		t.Error(err)
 	}
@@ -55,7 +56,7 @@ func TestClusterOnDisk(t *testing.T) {
 // BenchmarkStart measures how long a test waits for its broker.
 func BenchmarkStart(b *testing.B) {
 	for b.Loop() {
-		if err := Start(b).Close(); err != nil {
+		if err := barnabastest.Start(b).Close(); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -66,7 +67,7 @@ func BenchmarkHundredBrokers(b *testing.B) {
 	for b.Loop() {
 		var all sync.WaitGroup
 		for range 100 {
-			all.Go(func() { Start(b) })
+			all.Go(func() { barnabastest.Start(b) })
 		}
 		all.Wait()
 	}
@@ -74,7 +75,7 @@ func BenchmarkHundredBrokers(b *testing.B) {
 
 // TestClusterSurvivesFirstNode stops the node that bootstrapped the cluster as soon as Cluster returns.
 func TestClusterSurvivesFirstNode(t *testing.T) {
-	nodes := Cluster(t, 3)
+	nodes := barnabastest.Cluster(t, 3)
 	if err := nodes[0].Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
+	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/lib/memlisten"
 	"github.com/barnabas-log/barnabas/wire"
@@ -16,9 +17,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func start(t *testing.T, o Options) *Broker {
+func start(t *testing.T, o broker.Options) *broker.Broker {
 	t.Helper()
-	b, err := Start(t.Context(), o)
+	b, err := broker.Start(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +27,7 @@ func start(t *testing.T, o Options) *Broker {
 }
 
 // send sends a request over the broker's own DialContext.
-func send(t *testing.T, b *Broker, req wire.Request) wire.Response {
+func send(t *testing.T, b *broker.Broker, req wire.Request) wire.Response {
 	t.Helper()
 	c := conn.New(b.Address(), conn.Options{Dial: func(ctx context.Context, address string) (net.Conn, error) {
 		return b.DialContext(ctx, "tcp", address)
@@ -39,7 +40,7 @@ func send(t *testing.T, b *Broker, req wire.Request) wire.Response {
 	return r
 }
 
-func createTopic(t *testing.T, b *Broker, topic string) {
+func createTopic(t *testing.T, b *broker.Broker, topic string) {
 	t.Helper()
 	req := wire.NewCreateTopicsRequest()
 	x := wire.Extend(&req.Topics)
@@ -50,7 +51,7 @@ func createTopic(t *testing.T, b *Broker, topic string) {
 }
 
 // partitionCount returns the number of partitions of the only topic, if it has that name.
-func partitionCount(t *testing.T, b *Broker, topic string) int {
+func partitionCount(t *testing.T, b *broker.Broker, topic string) int {
 	t.Helper()
 	req := wire.NewMetadataRequest()
 	req.Topics = nil
@@ -67,7 +68,7 @@ func TestStartWithEachListenerOption(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, o := range []Options{{}, {Dir: dir}, {Listener: l}, {Private: true}} {
+	for _, o := range []broker.Options{{}, {Dir: dir}, {Listener: l}, {Private: true}} {
 		o.Settings = map[string]string{"num.partitions": "3", "log.segment.bytes": "2MiB"}
 		b := start(t, o)
 		createTopic(t, b, "letters")
@@ -85,7 +86,7 @@ func TestStartWithEachListenerOption(t *testing.T) {
 			}
 		}
 	}
-	b := start(t, Options{Dir: dir})
+	b := start(t, broker.Options{Dir: dir})
 	if n := partitionCount(t, b, "letters"); n != 3 {
 		t.Errorf("%d partitions after a restart", n)
 	}
@@ -95,21 +96,21 @@ func TestStartWithEachListenerOption(t *testing.T) {
 }
 
 func TestInvalidOptionsAreRejected(t *testing.T) {
-	f := func(o Options, want string) {
+	f := func(o broker.Options, want string) {
 		t.Helper()
-		if _, err := Start(t.Context(), o); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := broker.Start(t.Context(), o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v", o, err)
 		}
 	}
-	f(Options{Private: true, Listen: "127.0.0.1:9092"}, "only one of")
-	f(Options{Private: true, Join: []string{"127.0.0.1:9092"}}, "cannot join a cluster")
-	f(Options{Settings: map[string]string{"log.dirs": "x"}}, "cannot be given in Settings")
-	f(Options{Settings: map[string]string{"num.partitons": "3"}}, "num.partitions")
-	f(Options{Settings: map[string]string{"num.partitions": "many"}}, "num.partitions")
-	f(Options{Listen: "nowhere"}, "nowhere")
-	l, isClosed := memlisten.New(pipeAddress), false
+	f(broker.Options{Private: true, Listen: "127.0.0.1:9092"}, "only one of")
+	f(broker.Options{Private: true, Join: []string{"127.0.0.1:9092"}}, "cannot join a cluster")
+	f(broker.Options{Settings: map[string]string{"log.dirs": "x"}}, "cannot be given in Settings")
+	f(broker.Options{Settings: map[string]string{"num.partitons": "3"}}, "num.partitions")
+	f(broker.Options{Settings: map[string]string{"num.partitions": "many"}}, "num.partitions")
+	f(broker.Options{Listen: "nowhere"}, "nowhere")
+	l, isClosed := memlisten.New(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092}), false
 	l.OnClose = func() { isClosed = true }
-	f(Options{Listener: l, Private: true}, "only one of")
+	f(broker.Options{Listener: l, Private: true}, "only one of")
 	if !isClosed {
 		t.Error("the listener is left open")
 	}
@@ -130,7 +131,7 @@ func TestCanceledContextAbortsJoin(t *testing.T) {
 		}
 		cancel()
 	}()
-	if _, err := Start(ctx, Options{Join: []string{l.Addr().String()}}); err == nil || ctx.Err() == nil {
+	if _, err := broker.Start(ctx, broker.Options{Join: []string{l.Addr().String()}}); err == nil || ctx.Err() == nil {
 		t.Error(err)
 	}
 }

@@ -266,7 +266,7 @@ func (f *Flags) runBroker(cmd *cobra.Command, settings loaded, definitions *appl
 		OnWait: func(what string) { service.Started("waiting for " + what) },
 		CPU:    &cpu, OpenFiles: process.OpenFiles,
 	}
-	b, err := startUnlessStopped(stopping, log, func() (*broker.Broker, error) { return broker.Start(options) })
+	b, err := process.StartUnlessStopped(stopping, broker.ErrAborted, log, func() (*broker.Broker, error) { return broker.Start(options) })
 	if errors.Is(err, broker.ErrAborted) {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package repair
+package repair_test
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/test/onedisk"
@@ -39,9 +40,9 @@ func newFixture(t *testing.T, records, keys int) *fixture {
 	return w
 }
 
-func (w *fixture) open(disk vfs.FS) *OfflineLog {
+func (w *fixture) open(disk vfs.FS) *repair.OfflineLog {
 	w.t.Helper()
-	o, err := OpenOffline(disk, logDir, w.Partitions[0].Config())
+	o, err := repair.OpenOffline(disk, logDir, w.Partitions[0].Config())
 	w.OK(err)
 	return o
 }
@@ -108,8 +109,8 @@ func TestInterruptedOfflineCompactionLeavesValidLog(t *testing.T) {
 
 func TestOnlyAnUnlockedLogIsOpened(t *testing.T) {
 	w := newFixture(t, 1, 1)
-	for dir, want := range map[string]error{logDir: vfs.ErrLocked, "/a": ErrNoLog, "/a/x-1": fs.ErrNotExist, "/a/meta.properties": ErrNoLog} {
-		if _, err := OpenOffline(w.mem, dir, w.Partitions[0].Config()); !errors.Is(err, want) {
+	for dir, want := range map[string]error{logDir: vfs.ErrLocked, "/a": repair.ErrNoLog, "/a/x-1": fs.ErrNotExist, "/a/meta.properties": repair.ErrNoLog} {
+		if _, err := repair.OpenOffline(w.mem, dir, w.Partitions[0].Config()); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", dir, err, want)
 		}
 	}
@@ -121,7 +122,7 @@ func TestRepairTakesOnlyIntactRecords(t *testing.T) {
 	w.overwrite(disk, firstSegment, 70, "damage")
 	damaged, o := disk.KillClone(), w.open(disk)
 	w.OK(commitlog.NewScrubber(o.Log()).Scrub(t.Context(), commitlog.ScrubOptions{}))
-	if err := o.RepairFromBackup(t.Context(), w.mem, "/a/x-1"); !errors.Is(err, ErrBadBackup) {
+	if err := o.RepairFromBackup(t.Context(), w.mem, "/a/x-1"); !errors.Is(err, repair.ErrBadBackup) {
 		t.Errorf("from another partition: %v", err)
 	}
 	if err := o.RepairFromBackup(t.Context(), damaged, logDir); err == nil || !bytes.Equal(w.read(disk, firstSegment), w.read(damaged, firstSegment)) {

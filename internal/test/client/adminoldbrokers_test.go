@@ -1,4 +1,4 @@
-package admin_test
+package client_test
 
 import (
 	"testing"
@@ -11,7 +11,7 @@ import (
 // The API versions of Kafka 2.1 are enough to create topics, and to describe the cluster and its configuration.
 func TestAdminWorksWithOldBrokers(t *testing.T) {
 	t.Parallel()
-	a := dial(t, barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
+	a := dialAdmin(t, barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
 		switch q := req.(type) {
 		case *wire.ApiVersionsRequest:
 			resp := wire.NewApiVersionsResponse()

@@ -1,4 +1,4 @@
-package servecmd
+package process
 
 import (
 	"errors"
@@ -6,17 +6,16 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/barnabas-log/barnabas/internal/broker"
 )
 
 func TestStopSignalEndsOnlyALongStart(t *testing.T) {
 	const takes = time.Hour
-	for signalAfter, want := range map[time.Duration]error{time.Minute: broker.ErrAborted, takes - time.Second: nil, 2 * takes: nil} {
+	aborted := errors.New("aborted")
+	for signalAfter, want := range map[time.Duration]error{time.Minute: aborted, takes - time.Second: nil, 2 * takes: nil} {
 		synctest.Test(t, func(t *testing.T) {
 			stopping := make(chan struct{})
 			time.AfterFunc(signalAfter, func() { close(stopping) })
-			_, err := startUnlessStopped(stopping, slog.New(slog.DiscardHandler), func() (*broker.Broker, error) {
+			_, err := StartUnlessStopped(stopping, aborted, slog.New(slog.DiscardHandler), func() (*int, error) {
 				time.Sleep(takes)
 				return nil, nil
 			})

@@ -1,4 +1,4 @@
-package admin_test
+package client_test
 
 import (
 	"context"
@@ -172,7 +172,7 @@ func TestNodeFailsDuringRequest(t *testing.T) {
 func TestClientSeesAddedPartitions(t *testing.T) {
 	t.Parallel()
 	ctx, b := t.Context(), barnabastest.Start(t)
-	a, other := dial(t, b.Address()), dial(t, b.Address())
+	a, other := dialAdmin(t, b.Address()), dialAdmin(t, b.Address())
 	if err := other.CreateTopics(ctx, admin.NewTopic{Name: "letters", Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -193,7 +193,7 @@ func TestClientSeesAddedPartitions(t *testing.T) {
 func TestClientWaitsForStableOffsets(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Bool
-	a := dial(t, barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
+	a := dialAdmin(t, barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
 		if req.Key() != wire.OffsetFetchKey || requests.Swap(true) {
 			return nil, nil
 		}
@@ -208,7 +208,7 @@ func TestClientWaitsForStableOffsets(t *testing.T) {
 	}
 }
 
-func dial(t *testing.T, address string) *admin.Client {
+func dialAdmin(t *testing.T, address string) *admin.Client {
 	m := cluster.New([]string{address}, func(a string) cluster.Conn { return conn.New(a, conn.Options{}) })
 	t.Cleanup(func() { m.Close() })
 	return admin.New(m)

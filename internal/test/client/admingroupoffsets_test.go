@@ -1,4 +1,4 @@
-package admin_test
+package client_test
 
 import (
 	"sync/atomic"
