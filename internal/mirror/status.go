@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -97,14 +96,6 @@ type PartitionStatus struct {
 // SourceDeleted is the error of a partition whose topic the source does not have. The metadata stores it as the partition's
 // failure, so its text must not change.
 const SourceDeleted = "the topic was deleted on the source"
-
-// SourceRecreated begins the error of a partition whose topic the source has replaced with another one of the same name.
-const SourceRecreated = "the topic was recreated on the source"
-
-// IsGoneFromSource reports whether the source no longer has the topic that was mirrored, so that nothing is left to copy.
-func (p *PartitionStatus) IsGoneFromSource() bool {
-	return p.Error == SourceDeleted || strings.HasPrefix(p.Error, SourceRecreated)
-}
 
 // Lag returns how many of the source's offsets the mirror is known to lack.
 func (p *PartitionStatus) Lag() int64 { return int64(max(0, p.SourceEnd-max(p.End, p.SourceStart))) }

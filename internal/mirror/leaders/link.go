@@ -173,7 +173,7 @@ func (l *link) connect(t *task, source *sourceclient.Metadata) bool {
 	case remote.Err != wire.None:
 		t.state.Retry("source: " + remote.Err.Error())
 	case remote.Replaces(local):
-		t.state.Fail(fmt.Sprintf("%s: its id is %s instead of %s", mirror.SourceRecreated, remote.ID, local.SourceID))
+		t.state.Fail(fmt.Sprintf("the topic was recreated on the source: its id is %s instead of %s", remote.ID, local.SourceID))
 	case int(t.id.Index) >= len(remote.Partitions):
 		t.state.Suspect(l.Now(), "the source's topic lacks this partition")
 	case t.state.MissesTombstones && !t.willReconcile():

@@ -79,7 +79,7 @@ func (l *link) report(t *task, seal bool) Report {
 			Skipped: s.Skipped, MissedTombstones: t.stored().MissedTombstones,
 		},
 	}
-	if age := l.Now().Sub(s.CurrentAt); age > 4*pollInterval && !r.IsGoneFromSource() {
+	if age := l.Now().Sub(s.CurrentAt); age > 4*pollInterval && s.Error != mirror.SourceDeleted {
 		// Report no lag for a small age, because even an idle partition is confirmed as current only once per pollInterval.
 		r.LagSeconds = int64(age.Seconds())
 	}
@@ -103,7 +103,7 @@ func (m *Manager) Stats() (all []Stats) {
 		s := Stats{Mirror: name, FetchedBytes: l.fetchedBytes.Load(), SkippedOffsets: l.skippedOffsets.Load()}
 		for _, t := range *l.tasks.Load() {
 			if r := l.report(t, false); r.State == metadata.MirrorRunning {
-				if r.IsGoneFromSource() {
+				if r.Error == mirror.SourceDeleted {
 					r.SourceEnd = r.End // The topic's status keeps its last known lag, but nothing is left to copy.
 				}
 				s.Add(&r.PartitionStatus)

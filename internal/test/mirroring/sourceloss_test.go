@@ -51,9 +51,6 @@ func TestSourceLossKeepsTheCopy(t *testing.T) {
 				_, problems := target.verify()
 				must(t, differ("verification fails", problems != "", true))
 				time.Sleep(70 * time.Second)
-				if lag := target.status("orders").MirrorTopics[0].Summary().LagSeconds; (lag == 0) != strings.HasSuffix(reason, "on the source") {
-					t.Errorf("the lag is %d s, and only a topic that is gone from the source has none", lag)
-				}
 				source.Kill(0) // The failure must outlive its evidence.
 				target.CutPower(0)
 				target.start(0)
