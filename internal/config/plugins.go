@@ -38,8 +38,9 @@ func builtInClasses() map[string][]string {
 // Ignoring a plugin would let in a client, or allow a change, that the plugin rejects.
 func pluginIn(name, value string) string {
 	value = strings.TrimSpace(value)
-	if m := loginModuleClass.FindStringSubmatch(value); m != nil && name != "sasl.jaas.config" && isSetting(name, "sasl.jaas.config") {
-		if !isBuiltInClass(m[1]) && !strings.HasSuffix(m[1], ".Krb5LoginModule") { // Kerberos is rejected where it is enabled.
+	if name != "sasl.jaas.config" && isSetting(name, "sasl.jaas.config") {
+		m := loginModuleClass.FindStringSubmatch(value)
+		if m != nil && !isBuiltInClass(m[1]) && !strings.HasSuffix(m[1], ".Krb5LoginModule") { // Kerberos is rejected where it is enabled.
 			return m[1]
 		}
 	}
