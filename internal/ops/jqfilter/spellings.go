@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"sync"
 
 	"github.com/itchyny/gojq"
 )
@@ -37,13 +38,14 @@ type storedObject struct {
 type adapter func(s *spellings, operands []any) error
 
 // plainNumber leaves out words such as 007 and 1e5, which are rarely meant as numbers.
-var plainNumber = regexp.MustCompile(`^-?(0|[1-9]\d{0,75})(\.\d{1,76})?$`)
+// It is compiled at its first use, because the counted repetitions would slow the start of every command.
+var plainNumber = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?(0|[1-9]\d{0,75})(\.\d{1,76})?$`) })
 
 // withNumbers replaces the strings that are numbers.
 func withNumbers(value any) any {
 	switch v := value.(type) {
 	case string:
-		if plainNumber.MatchString(v) {
+		if plainNumber().MatchString(v) {
 			return json.Number(v)
 		}
 	case []any:
@@ -164,7 +166,7 @@ func ordered(s *spellings, operands []any) error {
 	for i, operand := range operands {
 		switch text, isText := operand.(string); {
 		case gojq.TypeOf(operands[1-i]) != "number":
-		case !s.hasRawDecimals && plainNumber.MatchString(text):
+		case !s.hasRawDecimals && plainNumber().MatchString(text):
 			operands[i] = json.Number(text)
 		case isText || gojq.TypeOf(operand) == "object":
 			s.mixed = cmp.Or(s.mixed, s.current) // The expression may catch the error.

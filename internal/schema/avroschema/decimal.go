@@ -6,6 +6,7 @@ import (
 	"math/big"
 	"regexp"
 	"strings"
+	"sync"
 )
 
 // A decimal is converted if it fits in 256 bits, which have 76 digits. A schema could otherwise make one byte arbitrarily long.
@@ -28,11 +29,12 @@ func FormatDecimal(b []byte, scale int64) (json.Number, bool) {
 }
 
 // decimalNumber bounds the digits and the exponent, because a few bytes could otherwise stand for a huge number.
-var decimalNumber = regexp.MustCompile(`^[-+]?\d{1,160}(\.\d{1,160})?([eE][-+]?\d{1,2})?$`)
+// It is compiled at its first use, because the counted repetitions would slow the start of every command.
+var decimalNumber = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[-+]?\d{1,160}(\.\d{1,160})?([eE][-+]?\d{1,2})?$`) })
 
 // ParseDecimal returns a number's unscaled value. The scale is the lowest from minScale upwards that loses no digit.
 func ParseDecimal(text string, minScale int64) (unscaled *big.Int, scale int64, err error) {
-	if !decimalNumber.MatchString(text) {
+	if !decimalNumber().MatchString(text) {
 		return nil, 0, fmt.Errorf("%.40q is not a decimal number such as 12.50", text)
 	}
 	n, _ := new(big.Rat).SetString(text)
