@@ -14,7 +14,7 @@ STAGES     = $(MAKE) --no-print-directory -f .ci/stages.mk
 # The compiler needs much less CPU without garbage collections, and on one processor. Packages still compile in parallel.
 TOOLEXEC   = -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1 $(TIMED)'
 # .ci/run sets CPU_LOG to get each package's CPU time.
-TIMED      = $(if $(CPU_LOG),$(CURDIR)/.ci/timed)
+TIMED      = $(if $(CPU_LOG),"$(CURDIR)/.ci/timed")
 # TAGS=ranked checks the lock order: see internal/lib/lockorder. It compiles most packages again, so only the stages set it.
 # Vet has its own stage.
 TEST       = $(GO) test -json -tags '$(TAGS)' -vet off $(TOOLEXEC) -exec '$(TIMED)' -timeout 90m
@@ -24,8 +24,7 @@ marked     = ^($(shell grep -rhE -B 1 --include '*_test.go' '^.//test:(.*,)?$(1)
 ALL_TAGS   = -tags integration,$(TAGS)
 # Tests that start brokers and other clients, by default one package at a time. They share the binaries that they build.
 BLACK_BOX  = export $(SHARED) TESTED_BINARIES="$(CURDIR)/bin/tested" && rm -rf bin/tested && \
-	$(GO) build -tags '$(TAGS)' -o $(TESTED) ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1 -skip '$(call marked,nightly)'
-TESTED     = bin/barnabas$(TAGS:%=-%)
+	$(GO) build -tags '$(TAGS)' -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1 -skip '$(call marked,nightly)'
 FAILED     = || echo "FAIL: go test"
 # These are separate modules, so that only the programs that use them get their dependencies.
 OBSERVERS  = observe/metrics observe/traces
@@ -85,7 +84,7 @@ static:
 	@CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w' -o barnabas ./cmd/barnabas
 
 release:
-	@cd tools/release && $(GO) run . -top $(CURDIR) -out $(abspath $(DIST)) $(if $(SYSTEMS),-systems "$(SYSTEMS)")
+	@cd tools/release && $(GO) run . -top "$(CURDIR)" -out $(abspath $(DIST)) $(if $(SYSTEMS),-systems "$(SYSTEMS)")
 
 packages: static
 	@cd tools/release && $(GO) run ./pack -top ../.. -out $(abspath $(DIST)) -binary ../../barnabas

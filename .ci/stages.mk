@@ -1,6 +1,6 @@
 # The stages of .ci/run. The Makefile's test-all, test-long, lint and check run some of them.
 
-TAGS = ranked
+TAGS = $(or $(RANKED_TAGS),ranked)
 include Makefile
 
 # These packages measure rates, have short timeouts or starve their nodes, so they cannot share the machine with others.
@@ -78,8 +78,11 @@ RACE_PKG  = $(call except,$(RACE_OMIT))
 # Under the detector all simulations take half an hour, so only test-long runs more than these.
 RACE_SAMPLE = $(call marked,race)
 
+# These builds share nothing with the others, so they keep the C library's resolver, which "go build" links by default.
+race-build race-simulated race-rest: TAGS = ranked
+
 race-build:
-	@$(GO) list -race -tags ranked -export -test -f '{{""}}' $(RACE_PKG)
+	@$(GO) list -race -tags $(TAGS) -export -test -f '{{""}}' $(RACE_PKG)
 
 race-simulated: RACE_SKIP = norace
 race-simulated: PKG = $(SIMULATED)
@@ -107,7 +110,7 @@ conventions: $(REPORT)
 	@{ $(TEST) ./internal/test/lint $(FAILED); } 2>&1 | $(REPORT)
 
 # This finds the compiler's errors in all code, tests too, in a fraction of the compiler's time. It leaves the few tests with cgo to vet.
-types: CHECK_TYPES = GOGC=300 GOFLAGS=-tags=integration,platforms,$(TAGS) "$(CURDIR)/bin/crosscheck" linux/amd64
+types: CHECK_TYPES = GOGC=300 GOFLAGS=-tags=integration,platforms,race,$(TAGS) "$(CURDIR)/bin/crosscheck" linux/amd64
 types: bin/crosscheck bin/go.work
 	@$(SHARED) $(CHECK_TYPES) $(WORKSPACE:%=./%/...)
 	@cd tools && $(CHECK_TYPES) ./...
@@ -117,22 +120,21 @@ vet: bin/go.work
 	@$(SHARED) $(GO) vet $(ALL_TAGS),platforms $(WORKSPACE:%=./%/...)
 	@cd tools && $(GO) vet $(ALL_TAGS) ./...
 
-# Files that only other systems build.
-cross: bin/crosscheck
-	@GOGC=300 bin/crosscheck "darwin/arm64 freebsd/amd64 linux/arm64" ./...
+# Files that only other systems build, or only a build without tags.
+cross: bin/crosscheck bin/go.work
+	@$(SHARED) GOGC=300 bin/crosscheck "darwin/arm64 freebsd/amd64 linux/arm64" ./... ./tests/bench
 	@bin/crosscheck windows/amd64 ./cmd/barnabas
 
 staticcheck: bin/staticcheck bin/go.work
 	@$(SHARED) GOGC=300 GOMEMLIMIT=6GiB bin/staticcheck $(ALL_TAGS),platforms $(WORKSPACE:%=./%/...)
 	@cd tools && ../bin/staticcheck $(ALL_TAGS) ./...
 
-# The tables of settings have two lines per row, which gofumpt would spread over four.
 fmt: bin/gofumpt
-	@out=$$(git ls-files -co --exclude-standard '*.go' | grep -v -e _gen.go -e 'internal/config/.*_keys' | xargs bin/gofumpt -l) || exit 1; \
+	@out=$$(find . \( -name .git -o -name node_modules -o -path ./bin \) -prune -o -name '*.go' ! -name '*_gen.go' -exec bin/gofumpt -l {} +) || exit 1; \
 	if [ -n "$$out" ]; then echo "bin/gofumpt -w would change:"; echo "$$out"; exit 1; fi
 
 tidy:
-	@for m in $(WORKSPACE) tools tools/release; do (cd $$m && $(GO) mod tidy -diff) || exit 1; done
+	@for m in $(WORKSPACE) tools tools/release; do (cd $$m && $(GO) mod tidy -diff) || { echo "Run: go -C $$m mod tidy"; exit 1; }; done
 
 actionlint:
 	@$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.7

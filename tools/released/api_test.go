@@ -32,7 +32,8 @@ const module = "github.com/barnabas-log/barnabas"
 // the module. The root package is "barnabas".
 func exported(t *testing.T) map[string]*types.Package {
 	c := &packages.Config{Dir: "../..", Mode: packages.NeedName | packages.NeedTypes | packages.NeedExportFile}
-	c.BuildFlags = []string{"-tags=ranked"} // The tag changes no public package, and CI has compiled the other tests with it.
+	// These tags change no public package, and CI has compiled the other tests with them.
+	c.BuildFlags = []string{"-tags=" + cmp.Or(os.Getenv("RANKED_TAGS"), "ranked")}
 	all, err := packages.Load(c, "./...")
 	if err != nil {
 		t.Fatal(err)

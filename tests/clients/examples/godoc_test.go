@@ -61,6 +61,6 @@ func buildExamples(t *testing.T, dir string) (program string, names []string) {
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(scratch, "overlay.json"), list, 0o644))
 	program = filepath.Join(scratch, "examples.test")
-	goCommand(t, dir, "test", "-c", "-tags=ranked", "-vet=off", "-ldflags=-w", "-overlay", filepath.Join(scratch, "overlay.json"), "-o", program)
+	goCommand(t, dir, "test", "-c", node.RankedTags(), "-vet=off", "-ldflags=-w", "-overlay", filepath.Join(scratch, "overlay.json"), "-o", program)
 	return program, names
 }

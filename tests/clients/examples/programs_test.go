@@ -20,7 +20,7 @@ import (
 // TestPrograms builds the programs in examples/, runs each, and checks what it prints.
 func TestPrograms(t *testing.T) {
 	dir, bin := filepath.Join(top(t), "examples"), t.TempDir()
-	goCommand(t, dir, "build", "-tags=ranked", "-ldflags=-w", "-o", bin+string(filepath.Separator), "./...")
+	goCommand(t, dir, "build", node.RankedTags(), "-ldflags=-w", "-o", bin+string(filepath.Separator), "./...")
 	readme, err := os.ReadFile(filepath.Join(dir, "README.md"))
 	must(t, err)
 	brokers := "-brokers=" + node.Start(t, "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1").Addr
@@ -100,7 +100,7 @@ func runProgram(t *testing.T, program string, args []string, interruptAt func([]
 }
 
 func TestExampleTestPasses(t *testing.T) {
-	if out := goCommand(t, filepath.Join(top(t), "examples"), "test", "-tags=ranked", "-v", "-vet=off", "./testing"); !strings.Contains(out, "--- PASS: TestPlacePublishesOrder") {
+	if out := goCommand(t, filepath.Join(top(t), "examples"), "test", node.RankedTags(), "-v", "-vet=off", "./testing"); !strings.Contains(out, "--- PASS: TestPlacePublishesOrder") {
 		t.Error(out)
 	}
 }

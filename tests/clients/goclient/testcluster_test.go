@@ -103,7 +103,7 @@ func runSuite(t *testing.T, s *testCluster, with tools) {
 func buildConsumeTests(t *testing.T) (program string) {
 	t.Helper()
 	program = filepath.Join(t.TempDir(), "consume.test")
-	cmd := exec.Command("go", "test", "-c", "-tags", "ranked", "-vet", "off", "-ldflags", "-w", "-o", program, "./internal/test/client/consume")
+	cmd := exec.Command("go", "test", "-c", node.RankedTags(), "-vet", "off", "-ldflags", "-w", "-o", program, "./internal/test/client/consume")
 	cmd.Dir = "../../.."
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

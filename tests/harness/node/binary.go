@@ -1,10 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 )
@@ -15,15 +17,19 @@ var asReleased bool
 // need it. Call it from TestMain.
 func AsReleased() { asReleased = true }
 
-// buildFromTree builds the binary under test, with tags and further environment variables.
-func buildFromTree(t T, file, tags string, env ...string) {
+// RankedTags returns the go command's flag for a build that checks the lock order. CI adds tags, and a build without them would
+// compile most packages again.
+func RankedTags() string { return "-tags=" + cmp.Or(os.Getenv("RANKED_TAGS"), "ranked") }
+
+// buildFromTree builds the binary under test, with flags and further environment variables.
+func buildFromTree(t T, file string, flags []string, env ...string) {
 	t.Helper()
 	root, err := repositoryRoot()
 	must(t, err)
 	// Starting from the binary that make linked saves a few seconds. The go command replaces it if it is stale. Use cp,
 	// because a file written by this process could be open in another test's child, and would then fail to execute.
 	_ = exec.Command("cp", filepath.Join(root, "bin", "barnabas-ranked"), file).Run()
-	build := exec.Command("go", "build", "-tags", tags, "-o", file, "./cmd/barnabas")
+	build := exec.Command("go", slices.Concat([]string{"build", "-o", file}, flags, []string{"./cmd/barnabas"})...)
 	build.Dir, build.Env = root, append(os.Environ(), env...)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build ./cmd/barnabas: %v\n%s", err, out)
@@ -45,9 +51,9 @@ func Binary(t T) string {
 		return file
 	}
 	if asReleased {
-		return BuildOnce(t, "released", func(file string) { buildFromTree(t, file, "", "CGO_ENABLED=0") })
+		return BuildOnce(t, "released", func(file string) { buildFromTree(t, file, nil, "CGO_ENABLED=0") })
 	}
-	return BuildOnce(t, "ranked", func(file string) { buildFromTree(t, file, "ranked") })
+	return BuildOnce(t, "ranked", func(file string) { buildFromTree(t, file, []string{RankedTags()}) })
 }
 
 var atExit struct {

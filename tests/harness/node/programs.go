@@ -19,7 +19,7 @@ func BuildAgainst(t *testing.T, commit, dir string) (file string) {
 		commit = ""
 	}
 	if commit == "" {
-		RunTool(t, "go", "build", "-C", dir, "-buildvcs=false", "-tags=ranked", "-ldflags=-w", "-o", file, ".")
+		RunTool(t, "go", "build", "-C", dir, "-buildvcs=false", RankedTags(), "-ldflags=-w", "-o", file, ".")
 		return file
 	}
 	// With the flags of Released, the build cache has most packages already.
