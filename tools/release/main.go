@@ -2,6 +2,8 @@
 // packages, container images, test packages for other languages, software bills of materials, and checksums.
 //
 //	make release
+//
+// The tests of its artifacts are in .ci/install and tests/deploy.
 package main
 
 import (

@@ -6,6 +6,8 @@
 // DIR holds the jars; FILE has a line for each error code: code, name,
 // retriable and message, separated by tabs (Errors.java prints it). The output
 // depends on nothing else.
+//
+// Its tests are in tests/compat/wire.
 package main
 
 import (

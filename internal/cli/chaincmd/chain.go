@@ -1,4 +1,6 @@
 // Package chaincmd implements the chain command.
+//
+// Its tests are in internal/cli.
 package chaincmd
 
 import (

@@ -1,4 +1,6 @@
 // Package groupcmd implements the group, rollback and coord commands.
+//
+// Its tests are in internal/cli.
 package groupcmd
 
 import (

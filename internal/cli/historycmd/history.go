@@ -1,4 +1,6 @@
 // Package historycmd implements the command history.
+//
+// Its tests are in internal/cli.
 package historycmd
 
 import (

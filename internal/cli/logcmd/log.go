@@ -1,4 +1,6 @@
 // Package logcmd implements the log command, which works on log directories without a broker.
+//
+// Its tests are in internal/cli.
 package logcmd
 
 import (

@@ -1,4 +1,6 @@
 // Package partitioncmd implements the partition command.
+//
+// Most of its tests are in internal/cli.
 package partitioncmd
 
 import (

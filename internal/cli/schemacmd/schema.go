@@ -1,4 +1,6 @@
 // Package schemacmd implements the schema command.
+//
+// Its tests are in internal/cli.
 package schemacmd
 
 import (

@@ -1,4 +1,6 @@
 // Package shellcmd implements the interactive shell.
+//
+// Its tests are in internal/cli.
 package shellcmd
 
 import (

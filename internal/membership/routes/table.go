@@ -2,6 +2,8 @@
 //
 // Both follow from the node's configuration and from the registrations in the metadata. The package never learns of a
 // failed connection, so none can cause a fallback to a weaker route.
+//
+// Most of its tests are in internal/test/simulation.
 package routes
 
 import (

@@ -3,6 +3,8 @@
 //
 // Each node stores each key in a file, because any node may lead a mirror partition or become the controller. The package
 // does not know how nodes reach each other.
+//
+// Its tests are in internal/test/mirroring.
 package keyring
 
 import (

@@ -1,5 +1,7 @@
 // Package format prepares a node's data directories before its first start, in the layout of kafka-storage format. It
 // does not contact other nodes.
+//
+// Its tests are in internal/cli and internal/test/simulation.
 package format
 
 import (

@@ -1,5 +1,7 @@
 // Package nodeauth holds the credentials with which a node authenticates to other nodes, and reports configurations
 // in which nodes cannot be distinguished from clients. It opens no connections.
+//
+// Its tests are in internal/broker, internal/cli and internal/test/simulation.
 package nodeauth
 
 import (

@@ -1,5 +1,7 @@
 // Package browse reads ranges of topics for the commands and the console: as a stream, or a page at a time and in either direction.
 // Every read says what is to happen if records are deleted before it reaches them. The package knows nothing of how records are displayed.
+//
+// Most of its tests are in internal/cli and internal/test/httpapi.
 package browse
 
 import (

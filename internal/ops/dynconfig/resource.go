@@ -1,4 +1,6 @@
 // Package dynconfig describes and alters the dynamic configuration of topics, brokers, loggers, client metrics and groups.
+//
+// Its tests are in internal/cli and internal/test/httpapi.
 package dynconfig
 
 import (

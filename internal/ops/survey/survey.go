@@ -1,5 +1,7 @@
 // Package survey describes a cluster to the planner, using client requests. It works with Kafka too, which merely
 // reports less. It neither plans nor changes anything.
+//
+// Its tests are in internal/cli and internal/test/simulation.
 package survey
 
 import (

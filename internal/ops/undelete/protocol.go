@@ -1,4 +1,6 @@
 // Package undelete lists, undeletes and purges the deleted topics that a cluster keeps, and defines the messages for that.
+//
+// Its tests are in internal/cli and internal/test/simulation.
 package undelete
 
 import (

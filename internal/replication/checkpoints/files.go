@@ -1,5 +1,7 @@
 // Package checkpoints maintains a log directory's files in Kafka's checkpoint format: the high watermarks, the log start
 // offsets, the cleaner's offsets and the applied metadata offset.
+//
+// Its tests are in internal/replication/replicas.
 package checkpoints
 
 import (

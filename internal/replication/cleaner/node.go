@@ -1,4 +1,6 @@
 // Package cleaner chooses which of a node's logs to compact, and paces that work. Package commitlog rewrites the segments.
+//
+// Its tests are in internal/replication/replicas.
 package cleaner
 
 import (

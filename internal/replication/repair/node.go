@@ -1,5 +1,7 @@
 // Package repair finds damage in a node's logs, and replaces it with verified records from other replicas. For
 // the commands that work on a stopped node, [OfflineLog] also repairs from a backup, reindexes and compacts.
+//
+// Tests with several nodes are in internal/test/simulation, and those that restart a node are in internal/replication/replicas.
 package repair
 
 import (

@@ -1,5 +1,7 @@
 // Package retention deletes the oldest segments of one log directory: [Retention] by the topics' settings, and [Trimmer] by
 // the disk's usage. It knows nothing of the cluster's metadata.
+//
+// Tests with a replica manager are in internal/replication/replicas, and those with several nodes are in internal/test/simulation.
 package retention
 
 import (

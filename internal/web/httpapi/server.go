@@ -1,5 +1,7 @@
 // Package httpapi serves a node's HTTP routes: metrics, health probes, the cluster status and Go's profiles. It sees the
 // node only through [Node].
+//
+// Most of its tests are in internal/broker.
 package httpapi
 
 import (

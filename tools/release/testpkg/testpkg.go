@@ -1,5 +1,7 @@
 // Package testpkg wraps a built binary and the sources in packages/ into packages for Python, Node and the JVM. It writes the
 // archives itself, so that one machine builds them for all platforms, reproducibly. Only the jars need a tool: Maven.
+//
+// Its tests are in tests/clients/testpackages.
 package testpkg
 
 import (
