@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
@@ -112,12 +113,47 @@ func TestFailedSyncAcknowledgesNothing(t *testing.T) {
 			if w.Disk.Flush(); acknowledged(x[0]) > 0 || x[0].Err() == nil {
 				t.Errorf("journal %t, %d bytes: %d records are acknowledged, error %v", hasJournal, bytes, acknowledged(x[0]), x[0].Err())
 			}
-			select {
-			case <-ended:
-			default:
+			if !isClosed(ended) {
 				t.Error("the waiters were not notified")
 			}
 		}
+	}
+}
+
+// The owner must learn of the error too, because a later sync of a single file may succeed without having written anything.
+func TestFailedSyncOfTheFileSystemAcknowledgesNothing(t *testing.T) {
+	w, x := newFixture(t, iosched.SyncFSLogs)
+	w.Disk.SetJournalIncomplete(true)
+	w.Append(smallAppend, x...)
+	var checked error
+	w.Fault, w.Checked = vfs.FailAt(vfs.OpSyncFS, "", 1, vfs.ErrWriteback), func(err error) { checked = err }
+	if w.Disk.Flush(); !errors.Is(checked, syscall.EIO) {
+		t.Errorf("the owner was asked to check %v", checked)
+	}
+	for _, p := range x {
+		if p.Log().SyncedEnd() > 0 || p.Err() == nil {
+			t.Fatalf("%s is synced up to %d, error %v", p.ID, p.Log().SyncedEnd(), p.Err())
+		}
+	}
+}
+
+// A sync that follows a failed one may falsely succeed.
+func TestFailedDiskAcknowledgesNothing(t *testing.T) {
+	w, x := newFixture(t, 1)
+	w.Append(smallAppend, x...)
+	w.Failed = syscall.EIO
+	if w.Disk.Flush(); acknowledged(x[0]) > 0 {
+		t.Error("the record is acknowledged")
+	}
+}
+
+func TestReplicaOutsideTheISRIsSyncedAsCatchUp(t *testing.T) {
+	w, x := newFixture(t, 1)
+	w.Append(largeAppend, x...)
+	x[0].Assign(isr.Assignment{Leader: 2, Epoch: 1, PartitionEpoch: 1, ISR: []model.NodeID{2}, Replicas: []model.NodeID{1, 2}})
+	w.Disk.Flush()
+	if s := w.Device.Stats(); s[iosched.CatchUp].Bytes < largeAppend || s[iosched.Bulk].Bytes > 0 || x[0].Log().SyncedEnd() != 1 {
+		t.Errorf("synced up to %d with %+v", x[0].Log().SyncedEnd(), s)
 	}
 }
 

@@ -35,6 +35,10 @@ type Dir struct {
 	Fault func(vfs.Op) error
 	// Rolled, unless nil, is called when a partition has begun a new segment.
 	Rolled func(model.Partition)
+	// Failed is what the Disk gets as the reason why the directory has failed. Only the test sets it.
+	Failed error
+	// Checked, unless nil, receives the errors that the Disk asks its owner to check.
+	Checked func(error)
 
 	Config         *config.Broker
 	Data           *datadir.Dir
@@ -112,6 +116,14 @@ func (d *Dir) Create(topic string, count int32, settings ...string) (created []*
 		p.Assign(isr.Assignment{Leader: 1, ISR: []model.NodeID{1}, Replicas: []model.NodeID{1}})
 	}
 	return created
+}
+
+// Reopen opens a partition on a copy of the disk, with the recovery options of its log. It does not assign the partition.
+func (d *Dir) Reopen(fs vfs.FS, p *partition.Partition, recovery commitlog.Options) *partition.Partition {
+	d.t.Helper()
+	p, err := partition.Open(partition.Options{FS: fs, Dir: p.Log().Dir(), ID: p.ID, Self: 1, Config: p.Config(), ProducerExpiry: time.Hour, Log: recovery})
+	d.OK(err)
+	return p
 }
 
 func idOf(topic string) (id model.TopicID) {

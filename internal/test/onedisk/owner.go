@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// owner implements [partition.Disk] and [disk.Owner] for a disk that never counts as failed or full.
+// owner implements [partition.Disk] and [disk.Owner] for a disk that never counts as full, and as failed only if the test says so.
 type owner struct{ dir *Dir }
 
 func (o owner) NeedsSync(p *partition.Partition) { o.dir.Disk.Queue(p) }
@@ -40,9 +40,15 @@ func (o owner) Lookup(id model.Partition) disk.Partition {
 	return nil
 }
 
-func (owner) Failure() error                                   { return nil }
+func (o owner) Failure() error { return o.dir.Failed }
+
+func (o owner) CheckError(err error) {
+	if err != nil && o.dir.Checked != nil {
+		o.dir.Checked(err)
+	}
+}
+
 func (owner) Full() bool                                       { return false }
-func (owner) CheckError(error)                                 {}
 func (owner) OutOfSpace()                                      {}
 func (owner) Synced(time.Duration, int64, int)                 {}
 func (owner) BeginAppend(*config.Topic, int, bool)             {}
