@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/test/onedisk"
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
@@ -29,10 +30,11 @@ type fixture struct {
 	mem *vfs.Mem
 }
 
-func newFixture(t *testing.T, records, keys int) *fixture {
+// newFixture's settings take precedence over the topic's own.
+func newFixture(t *testing.T, records, keys int, settings ...string) *fixture {
 	mem := vfs.NewMem()
 	w := &fixture{onedisk.Open(t, mem), t, mem}
-	x := w.Create("x", 1, "cleanup.policy=compact", "internal.segment.bytes=1000", "durability=os")
+	x := w.Create("x", 1, append([]string{"cleanup.policy=compact", "internal.segment.bytes=1000", "durability=os"}, settings...)...)
 	for i := range records {
 		w.AppendRecord(x[0], record.Record{Timestamp: w.Time.UnixMilli(), Key: fmt.Append(nil, "k", i%keys), Value: fmt.Appendf(nil, "%010d", i)})
 	}
@@ -118,10 +120,8 @@ func TestOnlyAnUnlockedLogIsOpened(t *testing.T) {
 
 func TestRepairTakesOnlyIntactRecords(t *testing.T) {
 	w := newFixture(t, 50, 50)
-	disk := w.mem.KillClone()
-	w.overwrite(disk, firstSegment, 70, "damage")
-	damaged, o := disk.KillClone(), w.open(disk)
-	w.OK(commitlog.NewScrubber(o.Log()).Scrub(t.Context(), commitlog.ScrubOptions{}))
+	disk, o := w.openDamaged()
+	damaged := disk.KillClone()
 	if err := o.RepairFromBackup(t.Context(), w.mem, "/a/x-1"); !errors.Is(err, repair.ErrBadBackup) {
 		t.Errorf("from another partition: %v", err)
 	}
@@ -133,5 +133,88 @@ func TestRepairTakesOnlyIntactRecords(t *testing.T) {
 	disk = onedisk.AfterPowerFailure(disk)
 	if w.OK(w.open(disk).Close()); !bytes.Equal(w.read(disk, firstSegment), w.read(w.mem, firstSegment)) {
 		t.Error("the repaired segment differs from the original")
+	}
+}
+
+// openDamaged opens a copy of the log whose first record is damaged.
+func (w *fixture) openDamaged() (*vfs.Mem, *repair.OfflineLog) {
+	disk := w.mem.KillClone()
+	w.overwrite(disk, firstSegment, 70, "damage")
+	o := w.open(disk)
+	w.OK(commitlog.NewScrubber(o.Log()).Scrub(w.t.Context(), commitlog.ScrubOptions{}))
+	return disk, o
+}
+
+func (w *fixture) copyLog(disk vfs.FS, dir string) {
+	files, err := w.mem.ReadDir(logDir)
+	w.OK(errors.Join(err, disk.MkdirAll(dir)))
+	for _, file := range files {
+		f, err := disk.Create(dir + "/" + file.Name)
+		w.OK(errors.Join(err, f.Close()))
+		w.overwrite(disk, dir+"/"+file.Name, 0, string(w.read(w.mem, logDir+"/"+file.Name)))
+	}
+}
+
+// A copy has no recovery point, so recovery would take damage in its last segment for a torn write.
+func TestLogOutsideItsDataDirectoryIsRepaired(t *testing.T) {
+	const dir, lastSegment = "/copy/x-0", "/00000000000000000048.log"
+	w := newFixture(t, 50, 7)
+	w.copyLog(w.mem, dir)
+	w.overwrite(w.mem, dir+lastSegment, 70, "damage")
+	o, err := repair.OpenForRepair(w.mem, dir, w.Partitions[0].Config())
+	w.OK(err)
+	w.OK(commitlog.NewScrubber(o.Log()).Scrub(t.Context(), commitlog.ScrubOptions{}))
+	w.OK(errors.Join(o.RepairFromBackup(t.Context(), w.mem, logDir), o.Close()))
+	if !bytes.Equal(w.read(w.mem, dir+lastSegment), w.read(w.mem, logDir+lastSegment)) {
+		t.Error("the repaired segment differs from the original")
+	}
+}
+
+// A topic that was deleted and created again has other records at the same offsets.
+func TestBackupOfAnotherLogIsRejected(t *testing.T) {
+	w := newFixture(t, 50, 7)
+	disk, o := w.openDamaged()
+	// Each backup is an intact copy of the log, so only its name or its topic ID can speak against it.
+	for _, dir := range []string{"/same/x-0", "/recreated/x-0", "/same/x-1"} {
+		w.copyLog(disk, dir)
+	}
+	w.Create("y", 1)
+	w.overwrite(disk, "/recreated/x-0/"+datadir.PartitionMetaFile, 0, string(w.read(w.mem, onedisk.Path+"/y-0/"+datadir.PartitionMetaFile)))
+	for _, dir := range []string{"/recreated/x-0", "/same/x-1", "/missing/x-0"} {
+		if err := o.RepairFromBackup(t.Context(), disk, dir); !errors.Is(err, repair.ErrBadBackup) || len(o.Log().Damaged()) == 0 {
+			t.Fatalf("%s: %v", dir, err)
+		}
+	}
+	w.OK(errors.Join(o.RepairFromBackup(t.Context(), disk, "/same/x-0"), o.Close()))
+}
+
+func TestBackupMustNotBringBackDeletedKeys(t *testing.T) {
+	w := newFixture(t, 50, 7)
+	for _, c := range []struct {
+		ownRemoved, theirRemoved model.Offset
+		isUsable                 bool
+	}{{0, 20, false}, {20, 0, false}, {20, 20, true}} {
+		backup := w.mem.KillClone()
+		b := w.open(backup)
+		w.OK(errors.Join(b.Log().SetRemovedEnd(c.theirRemoved), b.Close()))
+		_, o := w.openDamaged()
+		w.OK(o.Log().SetRemovedEnd(c.ownRemoved))
+		if err := o.RepairFromBackup(t.Context(), backup, logDir); (err == nil) != c.isUsable || (len(o.Log().Damaged()) == 0) != c.isUsable {
+			t.Errorf("%+v: %v", c, err)
+		}
+		w.OK(o.Close())
+	}
+}
+
+func TestRecordsFromABackupAreCompactedAgain(t *testing.T) {
+	w := newFixture(t, 50, 7)
+	id := w.Partitions[0].ID
+	w.OK(w.Data.WriteCheckpoint(datadir.CleanerFile, datadir.Offsets{id: 24}))
+	disk, o := w.openDamaged()
+	w.OK(errors.Join(o.RepairFromBackup(t.Context(), w.mem, logDir), o.Close()))
+	data, err := datadir.OpenAsIs(disk, onedisk.Path)
+	w.OK(err)
+	if cleaned, err := data.Checkpoint(datadir.CleanerFile); err != nil || cleaned[id] != 0 {
+		t.Errorf("the cleaner checkpoint is %v, error %v", cleaned, err)
 	}
 }
