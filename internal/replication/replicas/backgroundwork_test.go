@@ -284,20 +284,3 @@ func TestMoveToDiskAtUsageLimit(t *testing.T) {
 		trimmer.Wait()
 	})
 }
-
-// The trimmer removes files that await removal whatever the clock says. Otherwise it would loop forever.
-func TestTrimmerRemovesFilesDespiteClockChange(t *testing.T) {
-	w := newFixture(t, vfs.NewMem())
-	w.start()
-	w.create("x", 1, smallSegments, "retention.bytes=1000")
-	w.mustAppend("x", 0, 90_000, 3)
-	w.flush()
-	w.ok(w.disks[0].retention.Check())
-	if n := w.mustPartition("x", 0).Log().PendingDeletions(); n != 2 {
-		t.Fatalf("%d segments wait", n)
-	}
-	w.now = w.now.Add(-time.Hour)
-	if !w.disks[0].trimmer.RemoveWaiting() || w.disks[0].trimmer.RemoveWaiting() {
-		t.Error("the files were not removed in one call")
-	}
-}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,9 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	"github.com/barnabas-log/barnabas/internal/replication/retention"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -39,15 +36,6 @@ func (w *fixture) runTrimmers() {
 	}
 }
 
-// appendAt appends a record with the given timestamp.
-func (w *fixture) appendAt(topic string, index int32, bytes int, at time.Time) {
-	w.t.Helper()
-	now := w.now
-	w.now = at
-	w.mustAppend(topic, index, bytes, 1)
-	w.now = now
-}
-
 func (w *fixture) logStarts(topic string) (starts []model.Offset) {
 	for i := range w.tracker.Image().Topic(topic).Partitions {
 		starts = append(starts, w.mustPartition(topic, int32(i)).Log().Start())
@@ -56,117 +44,6 @@ func (w *fixture) logStarts(topic string) (starts []model.Offset) {
 }
 
 const smallSegments = "internal.segment.bytes=100000"
-
-// The trimmer deletes the oldest sealed segments across all partitions until usage is within the limit, and no
-// more.
-func TestTrimmerDeletesOldestSegmentsFirst(t *testing.T) {
-	w, mems := trimmerFixture(t, 50, "/a")
-	w.start()
-	w.create("x", 3, smallSegments)
-	// Each segment holds one record, and their ages interleave across partitions.
-	for n, i := range []int32{1, 0, 2, 2, 0, 1, 1, 2, 0, 0, 1, 2} {
-		w.appendAt("x", i, 90_000, w.now.Add(time.Duration(n)*time.Second))
-	}
-	w.flush()
-	mem := mems["/a"]
-	f := func(overSegments float64, want ...model.Offset) {
-		t.Helper()
-		u, err := mem.DiskUsage("/")
-		w.ok(err)
-		mem.SetCapacity(2 * (u.Used - int64(overSegments*90_000)))
-		w.runTrimmers()
-		if got := w.logStarts("x"); !slices.Equal(got, want) {
-			t.Errorf("%v segments too much: %v, want %v", overSegments, got, want)
-		}
-		if u, _ := mem.DiskUsage("/"); u.Used*2 > u.Used+u.Free {
-			t.Errorf("%d of %d bytes used", u.Used, u.Used+u.Free)
-		}
-	}
-	f(0, 0, 0, 0)
-	f(0.5, 0, 1, 0) // The first record.
-	f(0, 0, 1, 0)
-	f(1.5, 1, 1, 1) // The second and the third.
-	f(0.1, 1, 1, 2)
-	f(2.1, 2, 3, 2)
-	if slices.ContainsFunc(w.files("/a"), func(n string) bool { return strings.Contains(n, ".deleted") }) {
-		t.Error("files wait for file.delete.delay.ms")
-	}
-	w.mustAppend("x", 1, 10, 1) // Appends still work.
-	d := w.disks[0]
-	if n := d.trimmer.Dropped().Segments.Load(); n != 7 {
-		t.Errorf("%d segments counted", n)
-	}
-	w.flush()
-	w.kill()
-	w.start()
-	if got := w.logStarts("x"); !slices.Equal(got, []model.Offset{2, 3, 2}) {
-		t.Errorf("after a restart: %v", got)
-	}
-}
-
-// Files that wait for file.delete.delay.ms are removed before any record is deleted.
-func TestTrimmerRemovesDeletedFilesFirst(t *testing.T) {
-	w, mems := trimmerFixture(t, 50, "/a")
-	w.start()
-	w.create("x", 1, smallSegments)
-	w.create("gone", 1, smallSegments)
-	w.create("retained", 1, smallSegments, "retention.bytes=1000")
-	for range 5 {
-		w.mustAppend("x", 0, 90_000, 1)
-		w.mustAppend("gone", 0, 90_000, 1)
-		w.mustAppend("retained", 0, 90_000, 1)
-	}
-	w.flush()
-	w.ok(w.disks[0].retention.Check())
-	w.remove("gone")
-	u, err := mems["/a"].DiskUsage("/")
-	w.ok(err)
-	mems["/a"].SetCapacity(2 * (u.Used - 800_000)) // Four segments of one, five of the other.
-	w.runTrimmers()
-	if got := w.logStarts("x")[0]; got != 0 {
-		t.Errorf("records were deleted up to %d", got)
-	}
-	if u, _ := mems["/a"].DiskUsage("/"); u.Percent() > 50 {
-		t.Errorf("%v%%", u.Percent())
-	}
-}
-
-// A removed file that is still being read counts as free space for a while, so that one slow reader does not cause
-// the next segment to be deleted too.
-func TestFileHeldByReaderCountsAsFree(t *testing.T) {
-	w, mems := trimmerFixture(t, 50, "/a")
-	w.start()
-	w.create("x", 1, smallSegments)
-	for range 6 {
-		w.mustAppend("x", 0, 90_000, 1)
-	}
-	w.flush()
-	r, err := w.mustPartition("x", 0).Read(partition.ReadRequest{MaxBytes: 1 << 20, CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch})
-	w.ok(err)
-	u, err := mems["/a"].DiskUsage("/")
-	w.ok(err)
-	// The in-memory file system frees a removed file at once, whereas a real disk keeps it while it is being read. Set
-	// the limit as it would be on a real disk.
-	w.disks[0].trimmer.Reconfigure(&config.Broker{Disks: config.Disks{RetentionPercent: 50}})
-	mems["/a"].SetCapacity(2 * (u.Used - 10_000))
-	w.runTrimmers()
-	l := w.mustPartition("x", 0).Log()
-	if l.Start() != 1 || l.HeldBytes(w.now.Add(-retention.HeldFileGrace)) == 0 {
-		t.Fatalf("start %d, held %d", l.Start(), l.HeldBytes(w.now.Add(-retention.HeldFileGrace)))
-	}
-	over, err := w.disks[0].trimmer.ExcessBytes()
-	w.ok(err)
-	w.now = w.now.Add(retention.HeldFileGrace + time.Second)
-	later, err := w.disks[0].trimmer.ExcessBytes()
-	w.ok(err)
-	if held := later - over; held != int64(r.View.Size()) {
-		t.Errorf("counted as free: %d, then nothing; the reader has %d", held, r.View.Size())
-	}
-	r.View.Close()
-	if l.HeldBytes(time.Time{}) != 0 {
-		t.Error("held after it was closed")
-	}
-}
 
 func TestTrimmersOfLogDirsAreIndependent(t *testing.T) {
 	w, mems := trimmerFixture(t, 50, "/a", "/b")

@@ -4,11 +4,13 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/test/onedisk"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -27,10 +29,17 @@ type fixture struct {
 	logged    strings.Builder
 	retention *Retention
 	trimmer   *Trimmer
+	// gone are the partitions that have left the directory, and incoming is the topic that a reassignment is copying here.
+	gone     map[*partition.Partition]bool
+	incoming string
+	// These are the results of ExemptBytes and BackedPercent.
+	exempt, backed int64
+	// deletedTopic, unless empty, is the path of a log that GiveWay can erase.
+	deletedTopic string
 }
 
 func newFixture(t *testing.T) *fixture {
-	w := &fixture{t: t, fs: &snapshotFS{Mem: vfs.NewMem()}}
+	w := &fixture{t: t, fs: &snapshotFS{Mem: vfs.NewMem()}, gone: map[*partition.Partition]bool{}}
 	w.Dir = onedisk.Open(t, w.fs, "log.retention.disk.percent=50", "log.segment.delete.delay.ms=60000")
 	w.retention = New(w, Options{
 		Data: w.Data, RecoveryPoints: w.RecoveryPoints, Config: func() *config.Broker { return w.Config }, Now: w.Now,
@@ -41,17 +50,22 @@ func newFixture(t *testing.T) *fixture {
 	return w
 }
 
-func (w *fixture) Opened() []*partition.Partition { return w.Partitions }
-func (w *fixture) SameFileSystem() []*Trimmer     { return []*Trimmer{w.trimmer} }
-func (w *fixture) CheckError(err error)           { w.OK(err) }
-func (*fixture) Has(*partition.Partition) bool    { return true }
-func (*fixture) Failure() error                   { return nil }
-func (*fixture) ExemptBytes() int64               { return 0 }
-func (*fixture) BackedPercent() int64             { return 0 }
-func (*fixture) IsIncoming(model.Partition) bool  { return false }
-func (*fixture) GiveWay(int64) bool               { return false }
-func (*fixture) DiscardWaitingTargets()           {}
-func (*fixture) WakeMaintenance()                 {}
+func (w *fixture) Opened() []*partition.Partition    { return w.Partitions }
+func (w *fixture) SameFileSystem() []*Trimmer        { return []*Trimmer{w.trimmer} }
+func (w *fixture) CheckError(err error)              { w.OK(err) }
+func (w *fixture) Has(p *partition.Partition) bool   { return !w.gone[p] }
+func (w *fixture) Failure() error                    { return w.Failed }
+func (w *fixture) ExemptBytes() int64                { return w.exempt }
+func (w *fixture) BackedPercent() int64              { return w.backed }
+func (w *fixture) IsIncoming(p model.Partition) bool { return p.Topic == w.incoming }
+func (*fixture) DiscardWaitingTargets()              {}
+func (*fixture) WakeMaintenance()                    {}
+
+func (w *fixture) GiveWay(int64) bool {
+	path := w.deletedTopic
+	w.deletedTopic = ""
+	return path != "" && w.fs.RemoveAll(path) == nil
+}
 
 func (w *fixture) Each(do func(*partition.Partition)) {
 	for _, p := range w.Partitions {
@@ -82,6 +96,45 @@ func (w *fixture) expectStarts(of []*partition.Partition, want ...model.Offset) 
 	if !slices.Equal(starts, want) {
 		w.t.Errorf("the log start offsets are %v, want %v", starts, want)
 	}
+}
+
+// createFilled creates a topic whose partitions each have some committed segments of one record.
+func (w *fixture) createFilled(topic string, partitions int32, segments int, settings ...string) []*partition.Partition {
+	x := w.Create(topic, partitions, append(settings, smallSegments)...)
+	w.Append(segmentRecord, slices.Repeat(x, segments)...)
+	w.Checkpoint()
+	return x
+}
+
+// check applies retention to all partitions.
+func (w *fixture) check() {
+	w.t.Helper()
+	w.Each(w.retention.Schedule)
+	w.OK(w.retention.Check())
+}
+
+// retire renames a log's directory as the deletion of its topic does, and returns the new path.
+func (w *fixture) retire(p *partition.Partition) string {
+	name := p.ID.String() + "." + strings.Repeat("0", 32) + "-delete"
+	w.gone[p] = true
+	w.OK(p.Close())
+	w.OK(w.fs.Rename(p.Log().Dir(), w.Data.LogPath(name)))
+	w.retention.RemoveLater(name)
+	return w.Data.LogPath(name)
+}
+
+// recovered returns the partitions as a node finds them after it was killed.
+func (w *fixture) recovered() (all []*partition.Partition) {
+	stored, err := w.Data.PeekRecovery()
+	w.OK(err)
+	left := w.fs.KillClone()
+	for _, p := range w.Partitions {
+		p = w.Reopen(left, p, stored.Options(p.ID, commitlog.Options{KeepStart: true}))
+		if all = append(all, p); len(p.Log().Damaged()) > 0 {
+			w.t.Errorf("%s is damaged after a restart: %v", p.ID, p.Log().Damaged())
+		}
+	}
+	return all
 }
 
 func TestSegmentsExpireWhenDueAndTheirFilesAfterTheDelay(t *testing.T) {
@@ -141,5 +194,113 @@ func TestRetentionOnAFullDisk(t *testing.T) {
 			w.OK(err)
 		}
 		w.expectStarts(x, start)
+	}
+}
+
+// The stored recovery point still has the old log start offset, and the removed files no longer show that they were deleted.
+func TestRemovedSegmentsDoNotLookLostAfterACrash(t *testing.T) {
+	w := newFixture(t)
+	x := w.createFilled("x", 1, 3, "retention.bytes=1000")
+	w.check()
+	if w.OK(w.retention.RemoveNow(true)); x[0].Log().PendingDeletions() > 0 || len(w.RecoveryPoints.Grown()) != 1 {
+		t.Error("files are left, or the log does not get a new recovery point")
+	}
+	w.expectStarts(w.recovered(), 2)
+	if checks, removals := w.retention.Pending(); checks+removals > 0 {
+		t.Errorf("%d checks and %d removals are pending", checks, removals)
+	}
+}
+
+func TestDirectoriesAreRemovedAfterTheDelayOrOnAFullDisk(t *testing.T) {
+	w := newFixture(t)
+	x := w.Create("x", 2)
+	expectKept := func(path string, after time.Duration, want bool) {
+		t.Helper()
+		w.Time = w.Time.Add(after)
+		w.OK(w.retention.Remove())
+		if _, err := w.fs.Stat(path); (err == nil) != want {
+			t.Errorf("%s after another %v: %v, want it kept: %t", path, after, err, want)
+		}
+	}
+	first := w.retire(x[0])
+	expectKept(first, time.Minute-time.Millisecond, true)
+	second := w.retire(x[1])
+	expectKept(first, time.Millisecond, false)
+	expectKept(second, 0, true)
+	w.fs.SetCapacity(w.usedBytes())
+	expectKept(second, 0, false)
+}
+
+// A partition that has left the directory is no longer this one's to change.
+func TestSegmentsBelowTheLogStartAreDeleted(t *testing.T) {
+	w := newFixture(t)
+	x := w.createFilled("x", 2, 4)
+	for _, p := range x {
+		_, err := p.DeleteRecords(2)
+		w.OK(err)
+		w.retention.LogStartMoved(p)
+	}
+	w.gone[x[1]] = true
+	full := w.usedBytes()
+	w.OK(w.retention.DeleteBelowLogStart())
+	w.OK(w.retention.RemoveNow(true))
+	if freed := full - w.usedBytes(); x[0].Log().Segments() != 2 || x[1].Log().Segments() != 4 || freed < segmentRecord {
+		t.Errorf("%d and %d segments are left, and %d bytes were freed", x[0].Log().Segments(), x[1].Log().Segments(), freed)
+	}
+}
+
+func TestUncommittedRecordsAreDeletedOnceTheyAreCommitted(t *testing.T) {
+	w := newFixture(t)
+	x := w.Create("x", 1, smallSegments, "retention.bytes=1000", "retention.ms=-1")
+	w.Append(segmentRecord, x[0], x[0])
+	w.check()
+	w.expectStarts(x, 0)
+	w.Disk.Flush()
+	w.OK(w.retention.Check())
+	w.expectStarts(x, 1)
+}
+
+func TestFailedCheckIsRetriedAfterTheCheckInterval(t *testing.T) {
+	w := newFixture(t)
+	x := w.createFilled("x", 1, 1)
+	w.Time = w.Time.AddDate(1, 0, 0)
+	w.Fault = vfs.FailAt(vfs.OpCreate, "", 1, syscall.EMFILE)
+	if w.retention.Schedule(x[0]); w.retention.Check() == nil {
+		t.Fatal("the expired segment was rolled without a new file")
+	}
+	w.Fault = nil
+	w.OK(w.retention.Check())
+	w.expectStarts(x, 0)
+	w.Time = w.Time.Add(w.Config.RetentionCheck)
+	w.OK(w.retention.Check())
+	w.expectStarts(x, 1)
+}
+
+// A partition is queued once, at its latest deadline, until it is forgotten.
+func TestOnlyDuePartitionsAreChecked(t *testing.T) {
+	w := newFixture(t)
+	x := w.createFilled("x", 2, 1, "retention.ms=60000")
+	w.check()
+	w.check()
+	w.retention.Forget(x[1])
+	if due, _ := w.retention.TakeDue(w.Time.Add(time.Minute), 10); len(due) > 0 {
+		t.Errorf("%d partitions are due early", len(due))
+	}
+	if due, _ := w.retention.TakeDue(w.Time.Add(time.Hour), 10); !slices.Equal(due, x[:1]) {
+		t.Errorf("%d partitions are due, want the first", len(due))
+	}
+}
+
+func TestCheckContinuesAfterABatch(t *testing.T) {
+	w := newFixture(t)
+	for range retentionBatch + 1 {
+		p := new(partition.Partition) // The check must not touch a partition that is gone.
+		w.gone[p] = true
+		w.retention.Schedule(p)
+	}
+	for _, want := range []bool{true, false} {
+		if w.OK(w.retention.Check()); w.retention.TakeUnfinished() != want {
+			t.Errorf("the check is unfinished: %t", !want)
+		}
 	}
 }
