@@ -6,7 +6,6 @@ import (
 	"math/big"
 	"regexp"
 	"strings"
-	"sync"
 )
 
 // A decimal is converted if it fits in 256 bits, which have 76 digits. A schema could otherwise make one byte arbitrarily long.
@@ -28,13 +27,15 @@ func FormatDecimal(b []byte, scale int64) (json.Number, bool) {
 	return json.Number(new(big.Rat).SetFrac(unscaled, power).FloatString(int(scale))), true
 }
 
-// decimalNumber bounds the digits and the exponent, because a few bytes could otherwise stand for a huge number.
-// It is compiled at its first use, because the counted repetitions would slow the start of every command.
-var decimalNumber = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[-+]?\d{1,160}(\.\d{1,160})?([eE][-+]?\d{1,2})?$`) })
+// decimalNumber bounds the exponent, because a few bytes could otherwise stand for a huge number.
+var decimalNumber = regexp.MustCompile(`^[-+]?(\d+)(?:\.(\d+))?(?:[eE][-+]?\d{1,2})?$`)
+
+// maxDecimalDigits bounds each side of the point. As a count in the pattern, it would slow the start of every command.
+const maxDecimalDigits = 160
 
 // ParseDecimal returns a number's unscaled value. The scale is the lowest from minScale upwards that loses no digit.
 func ParseDecimal(text string, minScale int64) (unscaled *big.Int, scale int64, err error) {
-	if !decimalNumber().MatchString(text) {
+	if m := decimalNumber.FindStringSubmatch(text); m == nil || max(len(m[1]), len(m[2])) > maxDecimalDigits {
 		return nil, 0, fmt.Errorf("%.40q is not a decimal number such as 12.50", text)
 	}
 	n, _ := new(big.Rat).SetString(text)
