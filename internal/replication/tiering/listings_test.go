@@ -20,7 +20,10 @@ func TestOldestListingsAreDropped(t *testing.T) {
 		} else {
 			x.view.Store(&view{catalog: c, listed: used})
 		}
-		m.mu.tasks[model.Partition{Index: int32(i)}], tasks = x, append(tasks, x)
+		tasks = append(tasks, x)
+	}
+	for i, x := range slices.Backward(tasks) { // A small map often iterates in the order of insertion, which would hide a missing sort.
+		m.mu.tasks[model.Partition{Index: int32(i)}] = x
 	}
 	tasks[0].cancel = func() {} // Its step is running.
 	for _, c := range []struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"sync"
 	"testing"
@@ -55,6 +56,33 @@ func TestBacklogIsUploadedInParallel(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A segment's manifest waits for that of the previous segment. If the leader changes meanwhile, the new leader may delete the
+// waiting batches as an abandoned upload, so the old leader must not complete them.
+func TestDeposedLeaderCompletesNoWaitingUpload(t *testing.T) {
+	withLeader(t, nil, func(f *fixture) {
+		f.store.beforeBatches = func(ctx context.Context, s catalog.Segment) error {
+			if s.Base == 0 && s.Writer == 0 {
+				backoff.Sleep(ctx, 20*time.Second)
+			}
+			return ctx.Err()
+		}
+		next := f.addFollower()
+		f.fill(6)
+		next.lead(1, f)
+		time.Sleep(10 * time.Second)
+		ofOldLeader := func(suffix string) []string {
+			return f.keysIf(func(key string, s catalog.Segment) bool { return s.Writer == 0 && path.Ext(key) == suffix })
+		}
+		if batches, manifests := ofOldLeader(".log"), ofOldLeader(".json"); len(batches) < 2 || len(manifests) > 1 {
+			f.t.Errorf("the old leader wrote %q and %q, want several segments and at most the first one's manifest", batches, manifests)
+		}
+		time.Sleep(sweepTime)
+		next.evict(6)
+		next.expectReadable()
+		next.expectStored()
+	})
 }
 
 // However long an outage lasts, nothing is evicted, the retries stay rare, and the status shows the lag.
