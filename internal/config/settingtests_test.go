@@ -173,7 +173,7 @@ func proofs() map[string]string {
 		"test/simulation.TestCompactedTopicAboveTheLimit":           "remote.storage.backup.compacted.max.bytes",
 		"test/simulation.TestRestoreOfADestroyedCluster":            "remote.storage.backup.interval.ms remote.storage.backup.password",
 		"replication/tiering.TestLeaderReplacesDamagedObjects":      "remote.storage.read.back.enable",
-		"test/simulation.TestDroppedSegmentsAreSetAside":            "remote.storage.aside.retention.ms",
+		"replication/tiering.TestDroppedSegmentsExpire":             "remote.storage.aside.retention.ms",
 		"test/simulation.TestRemoteThrottleSettings":                "remote.log.manager.copy.max.bytes.per.second remote.log.manager.fetch.max.bytes.per.second",
 		"test/simulation.TestRemoteConcurrencySettings":             "remote.log.manager.copier.thread.pool.size remote.log.reader.threads remote.log.reader.max.pending.tasks",
 		"broker.TestRemoteStorageSettings":                          "remote.storage.access.key.id remote.storage.secret.access.key remote.storage.instance.role.enable remote.storage.cache.bytes",

@@ -295,18 +295,19 @@ func TestStoreOutageBlocksOnlyRemoteReads(t *testing.T) {
 		}
 
 		c.store.SetFaults(faultystore.Faults{Down: true})
-		time.Sleep(10 * time.Minute)
+		time.Sleep(2 * time.Minute)
 		if r, err = w.fetchAt(at.address(), 0); err != nil || r[0].ErrorCode != int16(wire.KafkaStorageError) {
 			t.Errorf("a remote fetch returned %+v, %v", r, err)
 		}
 		metrics := scrapeAll(t, c.Cluster)
 		metrics.expect(t, "during the outage", map[string]int{"remote_partitions": 6, "remote_failing_partitions": 6})
-		for name, least := range map[string]float64{"remote_upload_lag_seconds": 600, "remote_upload_pending_bytes": 32000, "remote_request_errors_total": 1} {
+		for name, least := range map[string]float64{"remote_upload_lag_seconds": 120, "remote_upload_pending_bytes": 32000, "remote_request_errors_total": 1} {
 			if got := metrics.sum(name, ""); got < least {
 				t.Errorf("%s is %v during the outage", name, got)
 			}
 		}
-		must(t, at.stop(), c.startAll(0, at), c.Settle(), w.produceAll(1))
+		c.store.SetFaults(faultystore.Faults{Hang: true}) // No node may wait for the store when it starts.
+		must(t, at.stop(), c.startAll(0, at), c.Settle(), w.produceAll(1), c.powerFailure(), c.Settle(), w.produceAll(1))
 		if got := at.logOf(t, w, 0).Start(); got != evicted || got == 0 {
 			t.Errorf("the local log starts at %d, and did at %d before the outage", got, evicted)
 		}
@@ -487,15 +488,17 @@ func (c *tieredCluster) segmentsInStore(w *writer) int {
 	return len(listed.Segments)
 }
 
-// Retention counts both tiers. A partition that has nothing to do sends no request, and its segments still expire
-// on time, even after a restart.
+// Retention counts both tiers. Replicas that have nothing to do send no request, not even after a power failure, and
+// their segments still expire on time.
 func TestRemoteRetentionAndIdlePartitions(t *testing.T) {
 	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{"log.remote.upload.interval.ms=20000", "log.local.retention.ms=30000", noBackups}, func(c *tieredCluster) {
 		t := c.t
-		byTime := c.addTopic(1, "retention.ms=1800000", "local.retention.bytes=")
+		byTime := c.addTopic(1, "retention.ms=900000", "local.retention.bytes=")
 		bySize := c.addTopic(1, "retention.bytes=60000")
 		c.addTopic(3)
+		must(t, c.addTopic(12).produceAll(1))
+		expires := time.Now().Add(15 * time.Minute)
 		c.fill(byTime, 20)
 		c.fill(bySize, 60)
 		time.Sleep(sweepTime + time.Minute)
@@ -511,15 +514,11 @@ func TestRemoteRetentionAndIdlePartitions(t *testing.T) {
 		c.checkStore(bySize)
 
 		requests := c.store.Requests()
-		time.Sleep(5 * time.Minute)
-		for _, n := range without(c.nodes, c.leaderOf(t, byTime), c.leaderOf(t, bySize)) {
-			must(t, n.stop(), c.startAll(0, n), c.Settle())
-		}
+		must(t, c.powerFailure(), c.Settle())
 		if time.Sleep(time.Minute); c.store.Requests() != requests {
 			t.Errorf("idle partitions have sent %d requests", c.store.Requests()-requests)
 		}
-		must(t, c.powerFailure(), c.Settle())
-		time.Sleep(13 * time.Minute)
+		time.Sleep(time.Until(expires) + time.Minute)
 		for _, n := range c.nodes {
 			if log := n.logOf(t, byTime, 0); log.LogStart() != log.End() || c.segmentsInStore(byTime) > 0 {
 				t.Errorf("after retention.ms, the log starts at %d and the store has %d segments", log.LogStart(), c.segmentsInStore(byTime))
@@ -569,8 +568,17 @@ func TestDisablingAndDeletingRemoveTheObjects(t *testing.T) {
 			t.Errorf("objects of deleted topics: %v", left)
 		}
 		must(t, absent.stop())
-		absent.options = slices.DeleteFunc(absent.options, func(o string) bool { return strings.HasPrefix(o, "remote.storage.url") })
-		must(t, c.startAll(0, absent))
+		options := absent.options
+		absent.options = slices.DeleteFunc(slices.Clone(options), func(o string) bool { return strings.HasPrefix(o, "remote.storage.url") })
+		must(t, c.startAll(0, absent), absent.stop())
+
+		// The cluster can use the location again.
+		absent.options = options
+		must(t, c.startAll(0, absent), c.Settle())
+		again := c.addTopic(1)
+		if c.fill(again, 20); c.segmentsInStore(again) == 0 {
+			t.Errorf("nothing was uploaded; the terms are %v", c.termKeys())
+		}
 	})
 }
 

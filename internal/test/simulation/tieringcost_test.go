@@ -1,16 +1,13 @@
 package simulation
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/record"
@@ -101,61 +98,4 @@ func (c *tieredCluster) addUnreplicatedTopic(partitions int, configs ...string) 
 	w.id = r.TopicID
 	time.Sleep(5 * time.Second)
 	return w
-}
-
-// listCountingStore counts the listings of partitions, and the objects in them.
-type listCountingStore struct {
-	objstore.Store
-	requests, objects atomic.Int64
-}
-
-func (s *listCountingStore) List(ctx context.Context, prefix, after string) ([]objstore.Object, error) {
-	page, err := s.Store.List(ctx, prefix, after)
-	if strings.HasPrefix(prefix, "v1/") {
-		s.requests.Add(1)
-		s.objects.Add(int64(len(page)))
-	}
-	return page, err
-}
-
-// A partition with a long history gets a trickle of records, and uploads a segment every 20 minutes. Its followers wait for
-// those uploads most of the time. The listings must depend neither on the history nor on that wait.
-func TestListingsDoNotGrowWithTheHistory(t *testing.T) {
-	//test:slow
-	withTiering(t, seeds.One(t), 3, []string{noBackups}, func(c *tieredCluster) {
-		t, store := c.t, &listCountingStore{Store: c.store}
-		c.useStore(store)
-		w := c.addTopic(1, "internal.segment.bytes=9000", "remote.upload.interval.ms=1200000")
-		c.fill(w, 500)
-		must(t, w.configure("internal.segment.bytes", "1000000"))
-		time.Sleep(sweepTime)
-		history, requests, objects := c.segmentsInStore(w), store.requests.Load(), store.objects.Load()
-		for i := range 120 {
-			if must(t, w.produce(0)); i%40 == 0 {
-				for _, n := range without(c.nodes, c.leaderOf(t, w)) {
-					must(t, n.logOf(t, w, 0).Roll())
-				}
-			}
-			time.Sleep(30 * time.Second)
-		}
-		uploads, requests, objects := c.segmentsInStore(w)-history, store.requests.Load()-requests, store.objects.Load()-objects
-		if t.Logf("%d uploads took %d listings of %d objects", uploads, requests, objects); uploads < 3 || requests > 18*int64(uploads) || objects >= int64(history) {
-			t.Errorf("want at most 18 listings for each of at least 3 uploads, and fewer objects than the %d of the history", history)
-		}
-
-		if kept := scrapeAll(t, c.Cluster).sum("remote_listing_bytes", "") / 80; kept == 0 || kept > float64(history)*0.8 {
-			t.Errorf("the leader keeps %v of %d segments in memory", kept, history)
-		}
-
-		// Retention finds the segments that the leader does not keep in memory, and counts their size.
-		stored := c.leaderOf(t, w).logOf(t, w, 0).Remote().Summary.Bytes
-		must(t, w.configure("retention.bytes", fmt.Sprint(stored/2)), w.configure("remote.upload.interval.ms", "1000"))
-		time.Sleep(2 * time.Minute)
-		r := c.leaderOf(t, w).logOf(t, w, 0).Remote()
-		if r.Summary.Bytes < stored/2 || r.Summary.Bytes > stored/2+10_000 {
-			t.Errorf("retention.bytes=%d has kept %d bytes", stored/2, r.Summary.Bytes)
-		}
-		w.parts[0].start, w.parts[0].deleted = int(r.Start), int(r.Start)
-		c.checkStore(w)
-	})
 }

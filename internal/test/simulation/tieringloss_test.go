@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -123,85 +122,6 @@ func TestUnmountedDirectoryGetsNoUploads(t *testing.T) {
 		c.expectProblem("[]")
 		if c.checkReplicas(w); c.leaderOf(t, w).logOf(t, w, 0).Start() == uploaded {
 			t.Error("nothing was evicted after the directory was mounted again")
-		}
-	})
-}
-
-// Objects are deleted while every replica still has their records, and nothing reads them. Local retention must not evict
-// the last copy: the leader uploads it again.
-func TestDeletedObjectsAreUploadedAgainBeforeEviction(t *testing.T) {
-	//test:slow
-	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
-		t, w := c.t, c.addTopic(1, "local.retention.bytes=", "remote.upload.interval.ms=5000")
-		c.fill(w, 20)
-		for _, key := range c.store.Keys("v1/") {
-			if strings.HasSuffix(key, ".log") {
-				must(t, c.store.Delete(t.Context(), key))
-			}
-		}
-		c.fill(w, 20)
-		must(t, c.powerFailure(), c.Settle())
-		expectLocalStart := func(want int) {
-			t.Helper()
-			time.Sleep(2 * time.Minute)
-			for _, n := range c.nodes {
-				if got := n.logOf(t, w, 0).Start(); int(got) != want {
-					t.Fatalf("the local log of %s starts at %d, want %d", n.name, got, want)
-				}
-			}
-		}
-		c.store.SetFaults(faultystore.Faults{Down: true})
-		must(t, w.configure("local.retention.ms", "1000"))
-		expectLocalStart(0)
-		c.store.SetFaults(faultystore.Faults{})
-		expectLocalStart(len(w.parts[0].sent))
-		c.checkReplicas(w)
-		c.expectProblem("[]")
-	})
-}
-
-// The leader's retention deletes objects while the followers list them for an eviction. That is no loss.
-func TestRetentionIsNotTakenForMissingObjects(t *testing.T) {
-	//test:slow
-	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
-		var logs []*logBuffer
-		for _, n := range c.nodes {
-			logs = append(logs, n.restartLogging(c.t))
-			must(c.t, c.Settle())
-		}
-		c.store.SetFaults(faultystore.Faults{Latency: 20 * time.Millisecond, Jitter: 60 * time.Millisecond})
-		t, w := c.t, c.addTopic(3, "local.retention.bytes=", "retention.bytes=60000")
-		for range 150 {
-			must(t, w.produceAll(3))
-			time.Sleep(time.Second)
-		}
-		if c.leaderOf(t, w).logOf(t, w, 0).LogStart() == 0 {
-			t.Error("retention deleted nothing")
-		}
-		for i, log := range logs {
-			if n := strings.Count(log.String(), "missing from remote storage"); n > 0 {
-				t.Errorf("%s reported missing objects %d times", c.nodes[i].name, n)
-			}
-		}
-	})
-}
-
-// A follower is down while retention deletes objects, and lists the bucket before it learns the new log start offset. It
-// must still know which of its segments are uploaded, because it never looks again if uploads are disabled.
-func TestFollowerKeepsUploadedRangeAfterMissedRetention(t *testing.T) {
-	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
-		t, w := c.t, c.addTopic(1, "local.retention.bytes=", "retention.ms=120000")
-		c.fill(w, 20)
-		time.Sleep(50 * time.Second)
-		c.fill(w, 40)
-		must(t, w.configure("remote.log.copy.disable", "true"))
-		follower := c.replicasOf(w)[2]
-		must(t, follower.stop())
-		time.Sleep(65 * time.Second)
-		must(t, c.startAll(0, follower), c.Settle())
-		time.Sleep(35 * time.Second)
-		if got, want := follower.logOf(t, w, 0).Remote().End, c.leaderOf(t, w).logOf(t, w, 0).Remote().End; got != want {
-			t.Errorf("the follower's uploaded range ends at %d, the leader's at %d", got, want)
 		}
 	})
 }

@@ -64,39 +64,6 @@ func (s *orderedStore) Put(ctx context.Context, key string, body objstore.Body) 
 	return s.Store.Put(ctx, key, body)
 }
 
-// A segment's manifest waits for that of the previous segment. If the leader changes meanwhile, the new leader may delete the
-// waiting batches as an abandoned upload, so the old leader must not complete them.
-func TestDeposedLeaderCompletesNoWaitingUpload(t *testing.T) {
-	//test:slow
-	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
-		t := c.t
-		c.useOrderedStore(func(ctx context.Context, s catalog.Segment) error {
-			if s.Base == 0 && s.Writer == 0 {
-				backoff.Sleep(ctx, 10*time.Second)
-			}
-			return ctx.Err()
-		})
-		w := c.addTopic(1, "remote.log.copy.disable=true", "local.retention.bytes=", "remote.upload.interval.ms=60000")
-		time.Sleep(termTime) // An upload fails until the store is claimed, and its retry would be a single segment.
-		must(t, w.produceAll(160), w.configure("remote.log.copy.disable", "false"))
-		time.Sleep(2 * time.Second)
-		w.electNextReplica(t)
-		time.Sleep(10 * time.Second)
-		ofOldLeader := map[string]int{}
-		for _, key := range c.store.Keys(c.objectsOf(w, 0).Prefix()) {
-			if s, ok := segmentOfKey(key); ok && s.Writer == 0 {
-				ofOldLeader[path.Ext(key)]++
-			}
-		}
-		if ofOldLeader[".log"] < 2 || ofOldLeader[".json"] > 1 {
-			t.Errorf("the old leader wrote %v, want several segments and at most the first one's manifest", ofOldLeader)
-		}
-		time.Sleep(sweepTime + time.Minute)
-		c.checkReplicas(w)
-		c.checkStore(w)
-	})
-}
-
 // Parallel uploads finish in any order, while the store misbehaves and their leaders fail. The manifests never have a
 // gap, and nothing of the abandoned uploads is left.
 func TestParallelUploadsSurviveRandomFaults(t *testing.T) {

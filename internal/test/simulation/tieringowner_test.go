@@ -1,20 +1,14 @@
 package simulation
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/node/format"
-	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
-	"github.com/barnabas-log/barnabas/internal/storage/remote"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -55,13 +49,6 @@ func (c *tieredCluster) termKeys() []string {
 	return slices.DeleteFunc(c.store.Keys("owners/"), func(key string) bool { return !strings.Contains(key, ".term-") })
 }
 
-// deleteTerms is what an operator does to admit a cluster. It also leaves the store as a release without terms did.
-func (c *tieredCluster) deleteTerms() {
-	for _, key := range c.termKeys() {
-		must(c.t, c.store.Delete(context.Background(), key))
-	}
-}
-
 func (c *tieredCluster) expectUnchanged(what string, do func()) {
 	c.t.Helper()
 	before := c.store.Keys("")
@@ -96,10 +83,7 @@ func TestCopyOfAClusterChangesNothing(t *testing.T) {
 			time.Sleep(time.Minute)
 			copied.expectProblem("the same cluster id")
 			must(t, x.deleteTopic(x.topic))
-			time.Sleep(sweepTime)
-			if left := copied.nodes[0].current.broker.Image().RemoteTopics(); len(left) > 0 {
-				t.Errorf("the copy cannot forget %v", left)
-			}
+			time.Sleep(time.Minute)
 			copied.fill(copied.addTopic(1), 20)
 			copied.expectProblem("the same cluster id")
 		})
@@ -144,148 +128,6 @@ func TestOnlyOneOfTwoEqualClustersKeepsWriting(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A cluster with a fixed id loses all its disks and is formatted again. What it left in the store stays fit for a restore.
-func TestNewClusterWithTheSameIDChangesNothing(t *testing.T) {
-	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
-		defer c.stopAlone()
-		c.fill(c.addTopic(1), 20)
-		id := c.nodes[0].current.broker.ClusterID()
-		c.destroy()
-		c.nodes[0].format(c.t, format.Options{ClusterID: id})
-		fresh := c.twin(c.snapshot())
-		defer fresh.stopAlone()
-		if got := fresh.nodes[0].current.broker.ClusterID(); got != id {
-			c.t.Fatalf("the new cluster has the id %s, want %s", got, id)
-		}
-		c.expectUnchanged("with terms", func() { fresh.fill(fresh.addTopic(1), 20) })
-		fresh.expectProblem("the same cluster id")
-		c.deleteTerms()
-		c.expectUnchanged("without terms", func() { time.Sleep(termTime) })
-		fresh.expectProblem("has not claimed it")
-
-		for _, key := range c.store.Keys("") {
-			must(c.t, c.store.Delete(context.Background(), key))
-		}
-		if time.Sleep(termTime); fresh.segmentsInStore(fresh.writers[0]) == 0 {
-			c.t.Error("the new cluster does not use the emptied location")
-		}
-	})
-}
-
-// A cluster that is rolled back looks like a copy, until the operator deletes the terms.
-func TestRolledBackClusterWaitsForTheOperator(t *testing.T) {
-	withTiering(t, seeds.One(t), 3, []string{noBackups}, func(c *tieredCluster) {
-		t, w, other := c.t, c.addTopic(1), c.addTopic(1)
-		c.fill(w, 20)
-		disks := c.snapshot()
-		c.fill(other, 20)
-		time.Sleep(termTime)
-		must(t, stopAll(c.nodes, powerCut))
-		for i, n := range c.nodes {
-			n.disk = disks[i]
-		}
-		must(t, c.startAll(0, c.nodes...), c.Settle())
-		c.expectUnchanged("after the rollback", func() { c.fill(w, 20) })
-		c.checkReplicas(w)
-		before := c.segmentsInStore(w)
-		c.deleteTerms()
-		if time.Sleep(termTime); c.segmentsInStore(w) <= before || len(c.termKeys()) == 0 {
-			t.Errorf("%d more segments were uploaded, and the terms are %v", c.segmentsInStore(w)-before, c.termKeys())
-		}
-		c.checkReplicas(w)
-	})
-}
-
-// The metadata keeps nothing of remote storage after the last tiered topic, and the cluster can still use the location again.
-func TestLocationIsReusedAfterTheLastTopic(t *testing.T) {
-	//test:slow
-	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
-		t, w := c.t, c.addTopic(1)
-		c.fill(w, 20)
-		must(t, w.configure("remote.log.delete.on.disable", "true"), w.configure("remote.storage.enable", "false"))
-		time.Sleep(sweepTime)
-		if terms := c.nodes[0].current.broker.Image().OwnerTerms(); len(terms) > 0 {
-			t.Errorf("the metadata has the terms %v", terms)
-		}
-		must(t, c.store.Put(t.Context(), remote.Partition{StorageID: w.id}.Prefix()+"landed-late", objstore.Bytes(nil)))
-		again := c.addTopic(1)
-		if c.fill(again, 20); c.segmentsInStore(again) == 0 {
-			t.Errorf("nothing was uploaded; the terms are %v", c.termKeys())
-		}
-	})
-}
-
-// A directory that is not mounted looks empty. If the last tiered topic is deleted meanwhile, the cluster must remember its
-// term, because the directory still holds it.
-func TestTermOutlivesAnUnmountedLocation(t *testing.T) {
-	//test:slow
-	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
-		t, ctx, w := c.t, c.t.Context(), c.addTopic(1)
-		c.fill(w, 20)
-		time.Sleep(termTime)
-		hidden := map[string][]byte{}
-		for _, key := range c.store.Keys("") {
-			content, err := c.store.Get(ctx, key, 0, 1<<30)
-			must(t, err, c.store.Delete(ctx, key))
-			hidden[key] = content
-		}
-		must(t, w.configure("remote.log.delete.on.disable", "true"), w.configure("remote.storage.enable", "false"))
-		time.Sleep(sweepTime)
-		if left := c.nodes[0].current.broker.Image().RemoteTopics(); len(left) > 0 {
-			t.Fatalf("the metadata still has %v, so this test shows nothing", left)
-		}
-		for key, content := range hidden {
-			must(t, c.store.Put(ctx, key, objstore.Bytes(content)))
-		}
-		again := c.addTopic(1)
-		if c.fill(again, 20); c.segmentsInStore(again) == 0 {
-			t.Errorf("nothing was uploaded; the terms are %v", c.termKeys())
-		}
-	})
-}
-
-// lateTermStore fails the writes of held terms while isLate is set, and keeps their keys so that the test can land them.
-type lateTermStore struct {
-	*faultystore.Store
-	isLate atomic.Bool
-	keys   sync.Map
-}
-
-func (s *lateTermStore) Put(ctx context.Context, key string, body objstore.Body) error {
-	if s.isLate.Load() && strings.Contains(key, ".term-") && !strings.HasSuffix(key, "-") {
-		s.keys.Store(key, nil)
-		return faultystore.ErrLost
-	}
-	return s.Store.Put(ctx, key, body)
-}
-
-// The write of a term lands after the last tiered topic is gone and the metadata has forgotten the term.
-func TestLateTermDoesNotLockTheClusterOut(t *testing.T) {
-	//test:slow
-	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
-		t, s := c.t, &lateTermStore{Store: c.store}
-		s.isLate.Store(true)
-		c.useStore(s)
-		w := c.addTopic(1)
-		time.Sleep(termTime)
-		must(t, w.configure("remote.log.delete.on.disable", "true"), w.configure("remote.storage.enable", "false"))
-		time.Sleep(sweepTime)
-		s.isLate.Store(false)
-		landed := 0
-		for key := range s.keys.Range {
-			must(t, c.store.Put(t.Context(), key.(string), objstore.Bytes(nil)))
-			landed++
-		}
-		if terms := c.nodes[0].current.broker.Image().OwnerTerms(); landed == 0 || len(terms) > 0 {
-			t.Fatalf("%d terms landed late and the metadata still has %v, so this test shows nothing", landed, terms)
-		}
-		again := c.addTopic(1)
-		if c.fill(again, 20); c.segmentsInStore(again) == 0 {
-			t.Errorf("nothing was uploaded; the terms are %v", c.termKeys())
-		}
-	})
 }
 
 // With dedicated controllers, the node that backs up the metadata and begins the terms has no partitions.

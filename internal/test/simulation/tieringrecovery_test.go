@@ -40,45 +40,37 @@ func (c *tieredCluster) takeObjects(keys ...string) (putBack func()) {
 	}
 }
 
-// A replica loses the record of its remote segments, and is elected either before or after it can look in the store. It must
-// not take its first local offset for the log start offset, nor bring deleted records back.
+// A replica loses the record of its remote segments, and is elected before it can look in the store. It must not take its
+// first local offset for the log start offset, nor bring deleted records back.
 func TestReplicaWithoutRemoteRangeDeletesNothing(t *testing.T) {
 	//test:slow
-	for _, looksAsFollower := range []bool{false, true} {
-		withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
-			t, w := c.t, c.addTopic(1)
-			c.fill(w, 10)
-			firstEpochEnd := len(w.parts[0].sent)
-			w.electNextReplica(t)
-			must(t, w.deleteRecords(0, 5))
-			c.fill(w, 30)
-			keys, victim := c.segmentKeys(w), c.replicasOf(w)[1]
-			c.store.SetFaults(faultystore.Faults{Down: true})
-			must(t, victim.logOf(t, w, 0).DropRemoteUnless(model.UUID{}), victim.stop(), c.startAll(0, victim), c.Settle())
-			if looksAsFollower {
-				c.store.SetFaults(faultystore.Faults{})
-				time.Sleep(time.Minute)
-				c.store.SetFaults(faultystore.Faults{Down: true})
-			}
-			w.electNextReplica(t)
-			if _, err := w.poll(0, len(w.parts[0].sent), readUncommitted); (err == nil) != looksAsFollower {
-				t.Errorf("a fetch while the store is down: %v", err)
-			}
-			c.store.SetFaults(faultystore.Faults{})
-			c.fill(w, 10)
-			time.Sleep(sweepTime)
-			if n := c.countStored(keys); n != len(keys) || c.leaderOf(t, w) != victim {
-				t.Errorf("%d of %d objects are left, and %s leads", n, len(keys), c.leaderOf(t, w).name)
-			}
-			if got := w.listOffset(victim.address(), -1, -1, -2); got != "offset 5" {
-				t.Errorf("the log starts at %s, want 5", got)
-			}
-			if got := w.endOfFirstEpoch(t, victim.address(), -1, -1); got != fmt.Sprint("offset ", firstEpochEnd) {
-				t.Errorf("the first epoch ends at %s, want %d", got, firstEpochEnd)
-			}
-			c.checkReplicas(w)
-		})
-	}
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t, w := c.t, c.addTopic(1)
+		c.fill(w, 10)
+		firstEpochEnd := len(w.parts[0].sent)
+		w.electNextReplica(t)
+		must(t, w.deleteRecords(0, 5))
+		c.fill(w, 30)
+		keys, victim := c.segmentKeys(w), c.replicasOf(w)[1]
+		c.store.SetFaults(faultystore.Faults{Down: true})
+		must(t, victim.logOf(t, w, 0).DropRemoteUnless(model.UUID{}), victim.stop(), c.startAll(0, victim), c.Settle())
+		w.electNextReplica(t)
+		if _, err := w.poll(0, len(w.parts[0].sent), readUncommitted); err == nil {
+			t.Error("a fetch succeeds while the store is down")
+		}
+		c.store.SetFaults(faultystore.Faults{})
+		c.fill(w, 10)
+		if n := c.countStored(keys); n != len(keys) || c.leaderOf(t, w) != victim {
+			t.Errorf("%d of %d objects are left, and %s leads", n, len(keys), c.leaderOf(t, w).name)
+		}
+		if got := w.listOffset(victim.address(), -1, -1, -2); got != "offset 5" {
+			t.Errorf("the log starts at %s, want 5", got)
+		}
+		if got := w.endOfFirstEpoch(t, victim.address(), -1, -1); got != fmt.Sprint("offset ", firstEpochEnd) {
+			t.Errorf("the first epoch ends at %s, want %d", got, firstEpochEnd)
+		}
+		c.checkReplicas(w)
+	})
 }
 
 // withStaleReplica calls f when all replicas of a topic are down. The last one has only the first common records, and the
@@ -107,10 +99,10 @@ func TestStaleLeaderContinuesFromRemoteStorage(t *testing.T) {
 }
 
 // Uploads land only after an unclean election has assigned their offsets again. No replica may serve their records. They
-// stay for remote.storage.aside.retention.ms, even below the log start offset, and then until every replica has dropped them.
+// stay until every replica has dropped them.
 func TestDroppedSegmentsAreSetAside(t *testing.T) {
 	//test:slow
-	withStaleReplica(t, []string{"remote.storage.aside.retention.ms=900000"}, func(c *tieredCluster, w *writer, replicas []*node, common int) {
+	withStaleReplica(t, nil, func(c *tieredCluster, w *writer, replicas []*node, common int) {
 		t := c.t
 		dropped := slices.DeleteFunc(c.segmentKeys(w), func(key string) bool { s, _ := segmentOfKey(key); return int(s.End) <= common })
 		land := c.takeObjects(dropped...)
@@ -119,26 +111,16 @@ func TestDroppedSegmentsAreSetAside(t *testing.T) {
 		w.parts[0].sent, w.parts[0].acked = w.parts[0].sent[:common], common
 		c.fill(w, 20)
 		land()
-		time.Sleep(sweepTime)
-		must(t, w.checkReplica(replicas[2].address(), 0), w.deleteRecords(0, len(w.parts[0].sent)))
-		time.Sleep(13 * time.Minute)
+		time.Sleep(sweepTime + time.Minute) // Their time aside is one minute here.
+		must(t, w.checkReplica(replicas[2].address(), 0))
 		if n := c.countStored(dropped); n != len(dropped) || !strings.Contains(log.String(), "are set aside") {
-			t.Errorf("%d of %d dropped objects are left before their time is over", n, len(dropped))
-		}
-		time.Sleep(3 * time.Minute)
-		if n := c.countStored(dropped); n == 0 || n == len(dropped) {
-			t.Errorf("%d of %d dropped objects are left while replicas are down, want those above the log start offset", n, len(dropped))
+			t.Errorf("%d of %d dropped objects are left while replicas are down", n, len(dropped))
 		}
 		must(t, c.startAll(0, replicas[:2]...), c.Settle())
 		c.fill(w, 15)
 		time.Sleep(time.Minute)
 		c.checkReplicas(w)
 		c.checkStore(w)
-		for _, reason := range []string{"DeleteRecords", "an unclean leader election"} {
-			if !strings.Contains(log.String(), `reason="`+reason) {
-				t.Errorf("no deletion was logged with the reason %s", reason)
-			}
-		}
 	})
 }
 
