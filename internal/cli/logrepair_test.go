@@ -42,6 +42,28 @@ func TestLogRepair(t *testing.T) {
 	run("discarded the records at offsets 5 to 5\ntxn-0: repaired\n", "", "repair", "--discard", dir)
 	run("0 problems", "", "verify", dir)
 	run("baseOffset=5 lastOffset=5 count=0", "", "dump", dir)
+
+	// Nothing but the last batch says where these logs end.
+	dir = copyPartitionDir(t, "txn-0")
+	flipBit(t, dir, segment, len(want)-1)
+	run("", "replace the file", "repair", dir)
+	run("", "replace the file", "repair", "--discard", "--from", backup, dir)
+	if got, _ := os.ReadFile(filepath.Join(dir, segment)); len(got) != len(want) {
+		t.Fatal("the damaged last batch was removed without --discard")
+	}
+	flipBit(t, dir, segment, len(want)-1) // This has the effect of replacing the file.
+	run("", "", "repair", dir)
+	run("0 problems", "", "verify", dir)
+	flipBit(t, dir, segment, len(want)-1)
+	run("discarded the records at offsets 26 and above\ntxn-0: repaired\n", "", "repair", "--discard", dir)
+	run("0 problems", "", "verify", dir)
+
+	// A crash explains a batch that the end of the file cuts off.
+	dir = copyPartitionDir(t, "txn-0")
+	if err := os.Truncate(filepath.Join(dir, segment), int64(len(want)-1)); err != nil {
+		t.Fatal(err)
+	}
+	run("repaired\n", "", "repair", dir)
 }
 
 // A power failure may leave a producer snapshot empty or zero-filled. A broker can recover without the snapshot.

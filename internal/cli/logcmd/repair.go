@@ -80,5 +80,8 @@ func (f *repairFlags) run(cmd *cobra.Command, dir string) error {
 }
 
 func damagedOffsets(d commitlog.DamagedRange) string {
+	if d.To == logtool.UnknownEnd {
+		return fmt.Sprintf("offsets %d and above", d.From)
+	}
 	return fmt.Sprintf("offsets %d to %d", d.From, d.To-1)
 }

@@ -3,11 +3,18 @@ package logtool
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math"
 
 	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 )
+
+// UnknownEnd is the end offset of a damaged range that has hidden the log end offset.
+const UnknownEnd model.Offset = math.MaxInt64
 
 // RepairOptions control [Repair].
 type RepairOptions struct {
@@ -30,6 +37,9 @@ func Repair(ctx context.Context, dir string, o RepairOptions) error {
 		for _, d := range log.Damaged() {
 			o.Found(d)
 		}
+		if err := confirmDamagedEnd(log, o); err != nil {
+			return err
+		}
 		err := offline.Repair(ctx, nil)
 		if err != nil && o.Backup != "" {
 			err = offline.RepairFromBackup(ctx, vfs.OS{}, o.Backup)
@@ -45,4 +55,21 @@ func Repair(ctx context.Context, dir string, o RepairOptions) error {
 		}
 		return err
 	})
+}
+
+// confirmDamagedEnd keeps a repair from removing a damaged last batch unasked. A log without a recovery point ends before that batch,
+// so the damage seems to affect no offset, and no backup would be read for it. A batch that is cut off is a torn write.
+func confirmDamagedEnd(log *commitlog.Log, o RepairOptions) error {
+	for _, d := range log.Damaged() {
+		if d.From < log.End() || d.Position == d.End || errors.Is(d.Err, record.ErrShort) {
+			continue
+		}
+		if o.ConfirmDiscard == nil || o.Backup != "" {
+			return fmt.Errorf("%s is damaged from byte %d to its end, which may hold offsets %d and above: "+
+				"replace the file with a backup's copy, or use --discard without --from", d.File(), d.Position, d.From)
+		}
+		d.To = UnknownEnd
+		return o.ConfirmDiscard([]commitlog.DamagedRange{d})
+	}
+	return nil
 }
