@@ -61,7 +61,8 @@ func Repair(ctx context.Context, dir string, o RepairOptions) error {
 // so the damage seems to affect no offset, and no backup would be read for it. A batch that is cut off is a torn write.
 func confirmDamagedEnd(log *commitlog.Log, o RepairOptions) error {
 	for _, d := range log.Damaged() {
-		if d.From < log.End() || d.Position == d.End || errors.Is(d.Err, record.ErrShort) {
+		isAtEnd := d.Segment == log.NthBase(log.Segments()) && d.From >= log.End() && d.Position < d.End
+		if !isAtEnd || errors.Is(d.Err, record.ErrShort) {
 			continue
 		}
 		if o.ConfirmDiscard == nil || o.Backup != "" {
