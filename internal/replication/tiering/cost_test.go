@@ -38,7 +38,8 @@ func TestIdleReplicasSendNoRequests(t *testing.T) {
 
 // There are far more partitions than workers. Each uploads its record once, and is then idle.
 func TestManyPartitionsBecomeIdle(t *testing.T) {
-	const partitions = 100
+	//test:slow
+	const partitions = 700
 	withLeader(t, []string{"log.remote.upload.interval.ms=120000", "remote.log.manager.task.interval.ms=120000"}, func(f *fixture) {
 		for i := range int32(partitions) {
 			p := f.open(partition.Options{Dir: fmt.Sprint("/many-", i), ID: model.Partition{Topic: "many", Index: i}})

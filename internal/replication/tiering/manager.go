@@ -5,7 +5,7 @@
 //
 // No lock of a partition is held during a request to remote storage, and no error from there takes a partition offline.
 //
-// The tests here have one leader. Those with followers, elections and owners are in internal/test/simulation.
+// The tests here are scripts without a broker. Those with whole clusters and random faults are in internal/test/simulation.
 package tiering
 
 import (
