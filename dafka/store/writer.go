@@ -90,7 +90,7 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 func (w *writer) subscribed(prefix []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.machine.Subscribed(prefix)
+	w.machine.Subscribed(time.Now(), prefix)
 	w.wake.Wake()
 }
 

@@ -235,7 +235,7 @@ func (w *writer) countRejectionLocked(m *rfc46.Message) {
 func (w *writer) subscribed(prefix []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.machine.Subscribed(prefix)
+	w.machine.Subscribed(time.Now(), prefix)
 	w.wake.Wake()
 }
 

@@ -113,7 +113,7 @@ func act(t *testing.T, c *choices, now *time.Time, p *Producer, cons *Consumer, 
 		prefix := []Kind{StoreHello, ConsumerHello, Head, Fetch}[c.of(4)].Prefix(string(c.name()))
 		p.Subscribed(*now, prefix)
 		cons.Subscribed(prefix)
-		w.Subscribed(prefix)
+		w.Subscribed(*now, prefix)
 		r.Subscribed(prefix)
 	case 5, 6:
 		applyEffects(c, *now, w, r)

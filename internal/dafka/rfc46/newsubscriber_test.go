@@ -95,3 +95,30 @@ func TestFetchIsResentForNewSubscribers(t *testing.T) {
 		}
 	}
 }
+
+// A bridge's request for a copy can be answered before its connection for heads is up.
+func TestNewSubscribersGetTheHeadsOfNewBranches(t *testing.T) {
+	p, e := Partition{"t", "P"}, Epoch{ID: producerEpochBit | 1}
+	log := lineage{Range{0, 14}, []Epoch{e}}
+	w := NewWriter(startTime, WriterOptions{Address: "A", Log: log})
+	w.Stored(startTime, p, log.Holding(p))
+	w.Stored(startTime, Partition{"t", "Q"}.Branch(3, "old"), Holding{Start: 3, End: 5})
+	request := inEpoch(record(GetBranch, "", "P", "t", 13), e)
+	request.Detail = &Detail{Store: "cluster", History: History{{e.ID, 0, 10, false}}}
+	w.Handle(startTime, request, nil, "B")
+	split := w.Drain().Splits[0]
+	branch := p.Branch(split.From, split.Copy)
+	w.Stored(startTime, branch, Holding{Start: split.From, End: split.To})
+	w.AppendFailed(startTime, p)
+
+	f := func(at time.Duration, prefix []byte, want ...string) {
+		t.Helper()
+		w.Tick(after(at))
+		w.Drain()
+		w.Subscribed(after(at), prefix)
+		expect(t, showAll(w.Drain().Sends), want...)
+	}
+	f(time.Second, Record.Prefix(""))
+	f(time.Second, Head.Prefix(""), "H t from "+branch.Address+" t 13")
+	f(2*time.Minute, Head.Prefix(""))
+}

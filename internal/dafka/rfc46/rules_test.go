@@ -363,7 +363,7 @@ func TestBridgeRepeatsItsRequestForAStoreThatSubscribesLate(t *testing.T) {
 	}
 	same(t, requestsAfterOffer(), 1)
 	same(t, requestsAfterOffer(), 0)
-	w.Subscribed([]byte{byte(GetBranch)})
+	w.Subscribed(startTime, []byte{byte(GetBranch)})
 	same(t, requestsAfterOffer(), 1)
 }
 

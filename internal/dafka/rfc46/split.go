@@ -61,6 +61,24 @@ func (w *Writer) AnnounceBranch(now time.Time, of Partition, h Holding) {
 	}
 }
 
+// announceNewBranches repeats the heads of the branches that recent splits have made. A store or a bridge gets heads on a
+// connection of their own, which may come up only after the messages that caused a split.
+func (w *Writer) announceNewBranches(now time.Time) {
+	if len(w.dropped) == 0 {
+		return
+	}
+	var branches []Partition
+	for p := range w.known {
+		if origin, _ := p.Origin(); origin != p && now.Before(w.dropped[origin].Time) {
+			branches = append(branches, p)
+		}
+	}
+	slices.SortFunc(branches, Partition.Compare)
+	for _, p := range branches {
+		w.AnnounceBranch(now, p, w.known[p].held)
+	}
+}
+
 // fits reports whether the record at a cursor agrees with its neighbors. Otherwise the writer asks which branch is longer.
 func (w *Writer) fits(now time.Time, p *writerPartition, c *cursor, e Epoch) bool {
 	fillsGap := c == p.repair && c.next+1 == c.end

@@ -129,11 +129,11 @@ func TestFailedAppendIsRefetched(t *testing.T) {
 func TestStoresExchangeHeads(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{HeadRequestInterval: time.Minute})
 	w.receive(0, storeHello("W", "R"), "R")
-	w.Subscribed([]byte("WR"))
+	w.Subscribed(startTime, []byte("WR"))
 	w.expectEffects()
 	w.receive(0, storeHello("W", "R2"), "R2")
 	w.expectEffects(`W R2 from W [""]`)
-	w.Subscribed([]byte("WR2"))
+	w.Subscribed(startTime, []byte("WR2"))
 	w.expectEffects(`W R2 from W [""]`)
 	w.Tick(after(time.Minute))
 	w.expectEffects(`G  from W`)

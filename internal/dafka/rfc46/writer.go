@@ -210,8 +210,11 @@ func (w *Writer) add(p Partition) *writerPartition {
 
 // Subscribed handles a subscription to prefix on the writer's publisher. If the subscriber is another store's
 // reader, the writer requests its heads.
-func (w *Writer) Subscribed(prefix []byte) {
+func (w *Writer) Subscribed(now time.Time, prefix []byte) {
 	w.resendForSubscriber(prefix)
+	if !w.opts.AppendsOnly && string(prefix) == string(Head) {
+		w.announceNewBranches(now)
+	}
 	if w.opts.AppendsOnly && string(prefix) == string(GetBranch) { // It may have missed the requests that its heads have caused.
 		for _, p := range w.known {
 			p.doubts = nil // A closed doubt would keep the heads from causing its request again.

@@ -45,7 +45,7 @@ func (b *bridge) start() {
 	b.applyMetadata()
 	reader := rfc46.NewReader(rfc46.ReaderOptions{Address: address, Writer: address, Store: bridgeID})
 	b.node = b.w.newNode("b", address, slices.Concat(rfc46.WriterPrefixes(address), rfc46.PublishedPrefixes(), rfc46.ReaderPrefixes(address)))
-	b.node.subscribed = b.writer.Subscribed
+	b.node.subscribed = func(prefix []byte) { b.writer.Subscribed(b.clock(), prefix) }
 	b.node.handle = func(m *rfc46.Message, content []byte, from string) {
 		reader.SetMembers(b.members)
 		reader.Handle(m)

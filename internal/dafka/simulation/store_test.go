@@ -120,7 +120,7 @@ func (s *store) log() *slog.Logger {
 
 func (s *store) joinWriter() {
 	s.wNode = s.w.newNode("w", s.id, append(rfc46.WriterPrefixes(s.id), rfc46.PublishedPrefixes()...))
-	s.wNode.subscribed = s.writer.Subscribed
+	s.wNode.subscribed = func(prefix []byte) { s.writer.Subscribed(s.clock(), prefix) }
 	s.wNode.handle = func(m *rfc46.Message, content []byte, from string) {
 		if s.writer.Handle(s.clock(), m, bytes.Clone(content), from); s.w.shouldFail(8) {
 			s.turn()
