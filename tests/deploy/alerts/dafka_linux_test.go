@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/barnabas-log/barnabas/tests/harness/node"
@@ -34,6 +35,8 @@ func TestDafkaAlertsFireOnRealFaults(t *testing.T) {
 		node.NewCLI(t).WithInput(strings.Repeat(strings.Repeat("x", 1000)+"\n", 25_000)).Run("dafka produce parcels")
 	}, at(3, "DafkaStoreRefuses"), at(3, "DafkaLag"))
 	p.expectFiring(func() {
+		// A clean stop writes the indexes, for which the failed append may have left no room.
+		must(t, syscall.Mount("", small, "", syscall.MS_REMOUNT, "size=200m"))
 		third.Interrupt()
 		second.Interrupt()
 		segment := large + "/letters-0/00000000000000000000.log"
