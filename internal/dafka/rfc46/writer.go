@@ -212,6 +212,7 @@ func (w *Writer) add(p Partition) *writerPartition {
 // reader, the writer requests its heads.
 func (w *Writer) Subscribed(now time.Time, prefix []byte) {
 	w.resendForSubscriber(prefix)
+	// A bridge's writer knows neither where its logs start nor how old their records are, and a head must state both.
 	if !w.opts.AppendsOnly && string(prefix) == string(Head) {
 		w.announceNewBranches(now)
 	}
