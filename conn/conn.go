@@ -48,6 +48,9 @@ type Options struct {
 	Observe func(Exchange)
 	// Observers are like Observe, but are also notified of connections.
 	Observers []Observer
+	// Check, if set, sees each request of [Conn.Do] and [Conn.Send] first. If it returns an error, the request is not sent and
+	// the call returns that error. It must not change the request.
+	Check func(wire.Request) error
 	// Versions pins the version of some APIs. Such a request fails if it sets a field that the version lacks.
 	Versions map[wire.Key]int16
 	// Reuse recycles the memory of large responses. A large response, including its strings and records, is then
@@ -56,6 +59,13 @@ type Options struct {
 }
 
 func (o *Options) observed() bool { return o.Observe != nil || len(o.Observers) > 0 }
+
+func (o *Options) check(req wire.Request) error {
+	if o.Check == nil {
+		return nil
+	}
+	return o.Check(req)
+}
 
 func (o Options) withDefaults() Options {
 	if o.SoftwareName == "" {
@@ -139,6 +149,9 @@ func (c *Conn) Disconnects() uint64 { return c.disconnects.Load() }
 //
 // After a response with a throttle time, Do waits that long before it sends (KIP-219).
 func (c *Conn) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+	if err := c.opts.check(req); err != nil {
+		return nil, err
+	}
 	s, err := c.unthrottledSession(ctx)
 	if err != nil {
 		return nil, err
@@ -167,6 +180,9 @@ func (c *Conn) Do(ctx context.Context, req wire.Request) (wire.Response, error) 
 // Send also waits while the broker throttles the connection, and that time does not count against the deadline of
 // the response.
 func (c *Conn) Send(ctx context.Context, req wire.Request, done func(wire.Response, error)) error {
+	if err := c.opts.check(req); err != nil {
+		return err
+	}
 	var timeout time.Duration
 	deadline, limited := ctx.Deadline()
 	if limited {
