@@ -85,5 +85,8 @@ func (n *Clusters) Lookup(name, file string) (*Settings, error) {
 		known := strings.Join(slices.Sorted(maps.Keys(n.Clusters)), ", ")
 		return nil, misuse.Errorf("%s has no cluster %q, only %s", file, name, known)
 	}
+	if err := l.checkPasswordSource(); err != nil {
+		return nil, fmt.Errorf("%s: cluster %q: %w", file, name, err)
+	}
 	return l, nil
 }

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 
 	"golang.org/x/term"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/inputfile"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/sasl"
 )
@@ -68,13 +70,59 @@ func (s *Settings) mechanism(prompt func(user string) (string, error)) (sasl.Mec
 }
 
 func (s *Settings) password(prompt func(user string) (string, error)) (string, error) {
-	if password := cmp.Or(s.Password, s.getenv("BARNABAS_PASSWORD")); password != "" {
-		return password, nil
-	}
-	if prompt == nil {
+	switch {
+	case s.Password != "":
+		return s.Password, nil
+	case s.PasswordVariable != "":
+		return passwordFromVariable(s.PasswordVariable)
+	case s.PasswordFile != "":
+		return passwordFromFile(s.PasswordFile)
+	case s.getenv("BARNABAS_PASSWORD") != "":
+		return s.getenv("BARNABAS_PASSWORD"), nil
+	case prompt == nil:
 		return "", ErrNoPassword
 	}
 	return prompt(s.User)
+}
+
+// usualVariable matches the names that errors may show. Any other text may be the password itself, put there by mistake.
+var usualVariable = regexp.MustCompile(`^[A-Z][A-Z0-9]*(_[A-Z0-9]+)+$`)
+
+// passwordFromVariable has no fallback, because BARNABAS_PASSWORD may be meant for another cluster.
+func passwordFromVariable(name string) (string, error) {
+	if password := os.Getenv(name); password != "" {
+		return password, nil
+	}
+	if !usualVariable.MatchString(name) {
+		name = "that it names"
+	}
+	return "", fmt.Errorf("password-env: the environment variable %s is not set, or is empty", name)
+}
+
+func passwordFromFile(path string) (string, error) {
+	password, err := inputfile.ReadPassword(path)
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("password-file: %w", err)
+	case password == "":
+		return "", fmt.Errorf("password-file: the first line of %s is empty", path)
+	}
+	return password, nil
+}
+
+// checkPasswordSource rejects an entry of the clusters file in which password-env or password-file would have no effect.
+func (s *Settings) checkPasswordSource() error {
+	switch {
+	case s.PasswordVariable == "" && s.PasswordFile == "":
+		return nil
+	case s.Password != "" || s.PasswordVariable != "" && s.PasswordFile != "":
+		return errors.New("password, password-env and password-file exclude each other")
+	case s.User == "":
+		return errors.New("password-env and password-file need a user")
+	case strings.EqualFold(s.SASL, "OAUTHBEARER") || s.SASL == "" && s.Token != "":
+		return errors.New("password-env and password-file do not apply to OAUTHBEARER")
+	}
+	return nil
 }
 
 // useJAASFile takes the credentials from the KafkaClient section of the JAAS file that KAFKA_OPTS names, if there is one.

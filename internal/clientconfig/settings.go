@@ -15,30 +15,33 @@ import (
 
 // Settings holds a cluster's TLS and SASL settings. The YAML names are those of an entry in the clusters file.
 type Settings struct {
-	Brokers  []string `yaml:"brokers"`
+	Brokers  []string `yaml:"brokers,omitempty,flow"`
 	ClientID string   `yaml:"-"`
-	TLS      bool     `yaml:"tls"`
+	TLS      bool     `yaml:"tls,omitempty"`
 	// CA, Cert and Key are PEM, PKCS12 or JKS files. Each implies TLS. CA may also be a directory of PEM files.
-	CA   string `yaml:"ca"`
-	Cert string `yaml:"cert"`
-	Key  string `yaml:"key"`
+	CA   string `yaml:"ca,omitempty"`
+	Cert string `yaml:"cert,omitempty"`
+	Key  string `yaml:"key,omitempty"`
 	// The passwords of those files come from properties.
 	CAPassword, StorePassword, KeyPassword string `yaml:"-"`
 	// CAText and KeyText are inline PEM from properties, used in place of those files. KeyText holds the key and
 	// its certificates.
 	CAText, KeyText string `yaml:"-"`
 	// AnyHost disables hostname verification, and Unverified all verification of the broker's certificate.
-	AnyHost    bool `yaml:"any-host"`
+	AnyHost    bool `yaml:"any-host,omitempty"`
 	Unverified bool `yaml:"-"`
 	// Protocols and CipherSuites restrict TLS, with Java's names. CRL is a file of revoked certificates.
 	Protocols, CipherSuites []string `yaml:"-"`
 	CRL                     string   `yaml:"-"`
 	CRLContent              []byte   `yaml:"-"` // Used in place of that file.
 
-	SASL     string `yaml:"sasl"`
-	User     string `yaml:"user"`
-	Password string `yaml:"password"`
-	Token    string `yaml:"token"`
+	SASL     string `yaml:"sasl,omitempty"`
+	User     string `yaml:"user,omitempty"`
+	Password string `yaml:"password,omitempty"`
+	Token    string `yaml:"token,omitempty"`
+	// PasswordVariable and PasswordFile name where the password is. They are read only when a connection needs it.
+	PasswordVariable string `yaml:"password-env,omitempty"`
+	PasswordFile     string `yaml:"password-file,omitempty"`
 	// Delegated makes SCRAM use User and Password as the id and secret of a delegation token.
 	Delegated bool  `yaml:"-"`
 	OAuth     OAuth `yaml:"-"`
@@ -48,12 +51,15 @@ type Settings struct {
 	IgnoreEnvironment bool `yaml:"-"`
 
 	// Registry is the address of the cluster's schema registry, with its own user and password.
-	Registry string `yaml:"registry"`
+	Registry string `yaml:"registry,omitempty"`
 	// RegistryTLS holds the certificate files for that registry, or is nil.
 	RegistryTLS    *Settings       `yaml:"-"`
 	RegistryBearer *RegistryBearer `yaml:"-"`
 	// Acks, Compression and Isolation are defaults for the flags of those names. Group is group.id.
 	Acks, Compression, Isolation, Group string `yaml:"-"`
+
+	// ReadOnly makes commands and the console reject every change to the cluster.
+	ReadOnly bool `yaml:"read-only,omitempty"`
 }
 
 // Over returns a copy of base, overridden by the fields that are set in s. It drops the credentials of base if s
@@ -62,6 +68,7 @@ func (s *Settings) Over(base *Settings) *Settings {
 	merged := *base
 	if s.User != "" && s.User != base.User {
 		merged.Password, merged.Token, merged.Delegated = "", "", false
+		merged.PasswordVariable, merged.PasswordFile = "", ""
 	}
 	if s.Registry != "" && s.Registry != base.Registry {
 		merged.RegistryBearer = nil
@@ -99,7 +106,7 @@ func (s *Settings) getenv(name string) string {
 
 // resolvePaths resolves relative file names with a function.
 func (s *Settings) resolvePaths(resolve func(path string) string) {
-	for _, path := range []*string{&s.CA, &s.Cert, &s.Key, &s.CRL} {
+	for _, path := range []*string{&s.CA, &s.Cert, &s.Key, &s.CRL, &s.PasswordFile} {
 		if *path != "" && !filepath.IsAbs(*path) {
 			*path = resolve(*path)
 		}

@@ -52,6 +52,7 @@ type Flags struct {
 	// cluster and properties name the source of the connection settings, which the other flags extend.
 	cluster, properties string
 	overrides           []string // The values of -X.
+	entry               string   // The entry of the clusters file that is in use, even if a flag replaces its brokers.
 	// Settings holds the values of the flags, and Resolved the result of combining them with the files.
 	Settings clientconfig.Settings
 	Resolved *clientconfig.Settings
@@ -153,6 +154,9 @@ func (f *Flags) resolveSettings() (err error) {
 	f.Resolved = f.Settings.Over(s)
 	f.Resolved.Brokers = f.Brokers
 	f.Conn, f.Registry = conn.Options{}, f.Resolved.Registry
+	if f.Resolved.ReadOnly {
+		f.Conn.Check = f.rejectChanges
+	}
 	if f.quiet {
 		return f.Resolved.Apply(&f.Conn, nil)
 	}

@@ -42,7 +42,7 @@ func (f *Flags) OpenRegistry(ctx context.Context, m *cluster.Map) (*serde.Regist
 		if err != nil {
 			return nil, err
 		}
-		r, err := serde.NewAt(f.Registry, &http.Client{Transport: transport, Timeout: f.Timeout})
+		r, err := serde.NewAt(f.Registry, f.registryClient(transport))
 		if err != nil {
 			err = misuse.Errorf("the address of the schema registry: %w", err)
 		}
@@ -65,7 +65,14 @@ func (f *Flags) BuiltInRegistry(ctx context.Context, m *cluster.Map) (*serde.Reg
 	case err != nil:
 		return nil, err
 	}
-	return serde.NewWithClient(&http.Client{Transport: transport, Timeout: f.Timeout}), nil
+	return serde.NewWithClient(f.registryClient(transport)), nil
+}
+
+func (f *Flags) registryClient(transport http.RoundTripper) *http.Client {
+	if rejection := f.CheckWritable(); rejection != nil {
+		transport = readOnlyRegistry{transport, rejection}
+	}
+	return &http.Client{Transport: transport, Timeout: f.Timeout}
 }
 
 // ExplainRegistry returns the outage that has kept the built-in registry from the leader of its topic, or nil if it finds none.

@@ -63,8 +63,9 @@ func (f *Flags) overNamedCluster(s *clientconfig.Settings, isNamedByFlag bool) (
 		}
 		return s, nil
 	}
+	f.entry = cmp.Or(f.cluster, clusters.Default)
 	if s.Brokers == nil {
-		f.ClusterName = cmp.Or(f.cluster, clusters.Default)
+		f.ClusterName = f.entry
 	}
 	return s.Over(entry), nil
 }

@@ -282,7 +282,11 @@ func (s *shell) use(ctx context.Context, topic string) error {
 	if topic == "" {
 		return misuse.Errorf("which topic?")
 	}
-	if _, err := s.m.CreateTopic(ctx, topic); err != nil && !cluster.Retriable(err) { // A new topic takes a moment to appear.
+	lookUp := s.m.CreateTopic
+	if s.flags.CheckWritable() != nil {
+		lookUp = s.m.Topic
+	}
+	if _, err := lookUp(ctx, topic); err != nil && !cluster.Retriable(err) { // A new topic takes a moment to appear.
 		return err
 	}
 	s.topic = topic

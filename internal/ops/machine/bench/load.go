@@ -256,8 +256,19 @@ func (l *load) produceFrame(partition int) ([]byte, error) {
 	return wire.AppendRequest(nil, wire.RequestHeader{Version: benchProduceVersion, ClientID: new("barnabas-bench")}, q)
 }
 
+// checkProduce applies the check of the connection options, which the load's own connections would bypass.
+func (l *load) checkProduce() error {
+	if l.Conn.Check == nil {
+		return nil
+	}
+	return l.Conn.Check(wire.NewProduceRequest())
+}
+
 // produce sends batches to the partitions in turn.
 func (l *load) produce(ctx context.Context) (Result, error) {
+	if err := l.checkProduce(); err != nil {
+		return Result{}, err
+	}
 	batches := int64(l.Bytes) / int64(l.perBatch*l.Size)
 	var left atomic.Int64
 	left.Store(batches)
@@ -442,6 +453,9 @@ func eachBatch(r *wire.FetchResponse, each func(partition int32, b record.Batch)
 
 // latency sends one record per request at a steady rate, and reads the records back.
 func (l *load) latency(ctx context.Context) (Result, error) {
+	if err := l.checkProduce(); err != nil {
+		return Result{}, err
+	}
 	total := int(l.Rate * l.Seconds)
 	if total < 10 {
 		return Result{}, misuse.Errorf("--rate and --seconds give %d records, too few to measure", total)

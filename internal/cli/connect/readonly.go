@@ -1,0 +1,156 @@
+package connect
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/clientconfig"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/private/tunnel"
+	"github.com/barnabas-log/barnabas/internal/security/usage"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// A read-only entry of the clusters file is enforced on the requests, and not on the commands. This file lists the requests that change
+// nothing, so a new command, API or tunnel is rejected until it is listed.
+
+// ErrReadOnly means that a change was not sent, because the cluster's entry in the clusters file is read-only.
+var ErrReadOnly = errors.New("read-only")
+
+// CheckWritable returns an [ErrReadOnly] if the cluster's entry is read-only. Connections with [Flags.Conn] and the registries of this
+// package reject changes themselves, so a command must call it only before a change that takes another way.
+func (f *Flags) CheckWritable() error {
+	if f.Resolved == nil || !f.Resolved.ReadOnly {
+		return nil
+	}
+	return fmt.Errorf("cluster %q is %w in %s", f.entry, ErrReadOnly, clientconfig.ClustersFile())
+}
+
+func (f *Flags) rejectChanges(request wire.Request) error {
+	if onlyReads(request) {
+		return nil
+	}
+	return f.CheckWritable()
+}
+
+func onlyReads(request wire.Request) bool {
+	switch q := request.(type) {
+	case wire.UpTo:
+		return onlyReads(q.Request)
+	case *wire.MetadataRequest:
+		return !q.AllowAutoTopicCreation || len(q.Topics) == 0
+	case *wire.DescribeConfigsRequest:
+		for _, r := range q.Resources {
+			if !resourceOnlyReads(r.ResourceType, r.ConfigurationKeys) {
+				return false
+			}
+		}
+		return true
+	case *wire.DeleteTopicsRequest: // The dry run of apply names no topic, to learn whether deletion is enabled.
+		return len(q.TopicNames) == 0 && len(q.Topics) == 1 && q.Topics[0].Name == nil && q.Topics[0].TopicID == model.UUID{}
+	case *wire.CreateTopicsRequest:
+		return q.ValidateOnly
+	case *wire.CreatePartitionsRequest:
+		return q.ValidateOnly
+	case *wire.AlterConfigsRequest:
+		return q.ValidateOnly
+	case *wire.IncrementalAlterConfigsRequest:
+		return q.ValidateOnly
+	case *wire.AlterClientQuotasRequest:
+		return q.ValidateOnly
+	case *wire.UpdateFeaturesRequest:
+		return q.ValidateOnly
+	}
+	return slices.Contains(readingAPIs, request.Key())
+}
+
+// readingAPIs change nothing, whatever their fields. ShareFetch is missing because it acquires records.
+var readingAPIs = []wire.Key{
+	wire.ApiVersionsKey, wire.DescribeClusterKey, wire.DescribeTopicPartitionsKey, wire.DescribeQuorumKey, wire.FindCoordinatorKey,
+	wire.FetchKey, wire.ListOffsetsKey, wire.OffsetForLeaderEpochKey, wire.DescribeProducersKey, wire.DescribeLogDirsKey,
+	wire.ListGroupsKey, wire.DescribeGroupsKey, wire.OffsetFetchKey, wire.ConsumerGroupDescribeKey, wire.StreamsGroupDescribeKey,
+	wire.ShareGroupDescribeKey, wire.DescribeShareGroupOffsetsKey, wire.ListTransactionsKey, wire.DescribeTransactionsKey,
+	wire.ListConfigResourcesKey, wire.ListPartitionReassignmentsKey, wire.DescribeClientQuotasKey, wire.DescribeAclsKey,
+	wire.DescribeUserScramCredentialsKey, wire.DescribeDelegationTokenKey,
+}
+
+// settingTypes are the resources that have settings.
+var settingTypes = []metadata.ResourceType{
+	metadata.ResourceTopic, metadata.ResourceBroker, metadata.ResourceBrokerLogger, metadata.ResourceClientMetrics, metadata.ResourceGroup,
+	metadata.ResourceTrial, metadata.ResourceRole, metadata.ResourceTopicRule,
+}
+
+// resourceOnlyReads decides about one resource of DescribeConfigs, which also carries the messages of package tunnel.
+func resourceOnlyReads(resourceType int8, keys []string) bool {
+	if slices.Contains(settingTypes, metadata.ResourceType(resourceType)) {
+		return true
+	}
+	message, err := tunnel.Join(keys)
+	if err != nil {
+		return false
+	}
+
+	switch resourceType {
+	case tunnel.DeadLetters, tunnel.Evidence, tunnel.DeletedTopics, tunnel.Clients, tunnel.Ports, tunnel.History:
+		return true
+	case tunnel.Usage:
+		var q usage.Query
+		return json.Unmarshal(message, &q) == nil && !q.Erase
+	case tunnel.Mirror:
+		var c mirror.Command
+		return json.Unmarshal(message, &c) == nil && mirrorOnlyReads(c)
+	case tunnel.Registry:
+		q, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(message)))
+		return err == nil && registryOnlyReads(q)
+	}
+	return false
+}
+
+func mirrorOnlyReads(c mirror.Command) bool {
+	switch c.Op {
+	case mirror.Describe, mirror.History, mirror.Read, mirror.Inspect, mirror.InspectGroups, mirror.Rehearse:
+		return true
+	case mirror.Create, mirror.Update, mirror.Prune: // A controller may ignore DryRun in any other command.
+		return c.DryRun
+	}
+	return false
+}
+
+// registryQuery matches the routes that find a schema and test its compatibility. A registry's URL may put any path before them.
+var registryQuery = regexp.MustCompile(`/subjects/[^/]+$|/compatibility/subjects/[^/]+/versions(/[^/]+)?$`)
+
+func registryOnlyReads(q *http.Request) bool {
+	if q.Method != http.MethodPost {
+		return q.Method == http.MethodGet
+	}
+	path := q.URL.EscapedPath()
+	mayRegister := strings.HasSuffix(path, "/subjects/subjects/versions") // That adds a version to the subject "subjects".
+	return registryQuery.MatchString(path) && !mayRegister
+}
+
+// readOnlyRegistry responds to a change as a registry that forbids it. A client would take an error for a network failure, and retry.
+type readOnlyRegistry struct {
+	next      http.RoundTripper
+	rejection error
+}
+
+func (t readOnlyRegistry) RoundTrip(q *http.Request) (*http.Response, error) {
+	if registryOnlyReads(q) {
+		return t.next.RoundTrip(q)
+	}
+	if q.Body != nil {
+		q.Body.Close()
+	}
+	body, err := json.Marshal(map[string]any{"error_code": http.StatusForbidden, "message": t.rejection.Error()})
+	return &http.Response{StatusCode: http.StatusForbidden, Header: http.Header{}, Body: io.NopCloser(bytes.NewReader(body)), Request: q}, err
+}
