@@ -2,7 +2,6 @@
 package consolecmd
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -23,7 +22,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/nodestatus"
-	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/usage"
 	"github.com/barnabas-log/barnabas/internal/web/console"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
@@ -78,19 +76,13 @@ func (f *flags) run(cmd *cobra.Command) error {
 	if external != nil && login == "" && !nodestatus.IsLoopback(external.Hostname()) {
 		return misuse.Errorf("--external-url %s: every visitor would act with your credentials; set %s=NAME:PASSWORD", external, loginVariable)
 	}
-	options := console.Options{ReadOnly: f.readOnly}
-	if f.Registry != "" {
-		registry, err := serde.New(f.Registry, f.Timeout)
-		if err != nil {
-			return misuse.Errorf("the address of the schema registry: %w", err)
-		}
-		registry.Warn = func(warning string) { cmd.PrintErrln("barnabas: warning:", warning) }
-		options.Registry = func(*gateway.Caller) *serde.Registry { return registry }
+	options, err := f.optionsFor(cmd, &f.Flags)
+	if err != nil {
+		return err
 	}
 	if err := f.WithSession(cmd.Context(), func(*admin.Client) error { return nil }); err != nil {
 		return err
 	}
-	options.ClusterName = func() string { return cmp.Or(f.ClusterName, f.Brokers[0]) }
 	l, err := f.openListener(cmd)
 	if err != nil {
 		return err
@@ -119,7 +111,7 @@ func (f *flags) protect(pages http.Handler, at net.Addr, external *url.URL, logi
 	if login != "" {
 		return pages, address
 	}
-	if f.hasCredentials() {
+	if hasCredentials(&f.Flags) {
 		token, prefix := rand.Text(), ""
 		if external != nil { // The cookie must be set for the host name that the browser will use.
 			address, prefix = external.String()+"/console", external.Path
@@ -127,12 +119,6 @@ func (f *flags) protect(pages http.Handler, at net.Addr, external *url.URL, logi
 		pages, address = requireToken(token, prefix, pages), address+"?"+tokenParameter+"="+token
 	}
 	return gateway.CheckHost(nil, external, pages), address
-}
-
-// hasCredentials reports whether the console could do more than a visitor who connects to the cluster or the registry directly.
-func (f *flags) hasCredentials() bool {
-	hasCertificate := f.Conn.TLS != nil && (len(f.Conn.TLS.Certificates) > 0 || f.Conn.TLS.GetClientCertificate != nil)
-	return f.Conn.SASL != nil || hasCertificate || strings.Contains(f.Registry, "@")
 }
 
 // openListener listens on --listen. The default port is often in use, because the second node of "dev cluster" has it. A user at a
