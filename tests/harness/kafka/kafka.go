@@ -35,6 +35,10 @@ const (
 	TieredStorage ClassPath = "tiered-storage"
 	// MirrorMaker is MirrorMaker 2, in the version of the tools.
 	MirrorMaker ClassPath = "mirror-maker"
+	// Connect is a Kafka Connect worker 4.4.0, with the file connectors and the extension for basic authentication.
+	Connect ClassPath = "connect"
+	// Debezium is the PostgreSQL connector 3.7.1. It belongs after Connect, because it brings an older Kafka.
+	Debezium ClassPath = "debezium"
 )
 
 // ErrMissing means that Java or Maven is not installed. The caller should skip the test, or fail in CI.

@@ -40,14 +40,21 @@ func mustHaveJava(t *testing.T, err error) {
 	must(t, err)
 }
 
+// Jars fetches the jars of a class path with [kafka.Jars], and returns them as an entry for java's option -cp.
+func Jars(t *testing.T, c kafka.ClassPath) string {
+	t.Helper()
+	dir, err := kafka.Jars(c)
+	mustHaveJava(t, err)
+	return filepath.Join(dir, "*")
+}
+
 // JavaClassPath compiles Java files with [kafka.Classes], and returns the class path that runs them.
 func JavaClassPath(t *testing.T, c kafka.ClassPath, files ...string) string {
 	t.Helper()
-	jars, err := kafka.Jars(c)
-	mustHaveJava(t, err)
+	jars := Jars(t, c)
 	classes, err := kafka.Classes(c, files...)
 	mustHaveJava(t, err)
-	return classes + ":" + filepath.Join(jars, "*")
+	return classes + ":" + jars
 }
 
 // toolTimeout ends a tool that hangs.

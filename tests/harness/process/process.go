@@ -85,6 +85,17 @@ func (p *Process) AwaitListener(addr string, timeout time.Duration) error {
 	return p.abortStart(timeout)
 }
 
+// AwaitTexts waits until the log has all of the texts, in any order. After an error the process has ended.
+func (p *Process) AwaitTexts(timeout time.Duration, texts ...string) error {
+	for end := time.Now().Add(timeout); time.Now().Before(end) && !p.exitsWithin(50*time.Millisecond); {
+		log := p.Log.String()
+		if !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(log, text) }) {
+			return nil
+		}
+	}
+	return p.abortStart(timeout)
+}
+
 // AwaitOutput consumes the log through the next line that has a text, and returns the rest of that line. It returns "" if the
 // process exits or the time is over first.
 func (p *Process) AwaitOutput(text string, timeout time.Duration) string {
