@@ -100,6 +100,8 @@ func (e *encoder) value(n *node, v jsonscan.Value) error {
 		return e.union(n, v)
 	case e.TakesLogicalText && n.logical.name != "":
 		return e.logical(n, v)
+	case e.TakesLogicalText && n.connect != connectType{}:
+		return e.connectValue(n, v)
 	}
 	return e.underlying(n, v)
 }

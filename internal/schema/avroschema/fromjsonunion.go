@@ -44,7 +44,12 @@ func (e *encoder) namedBranch(n *node, v jsonscan.Value) (int, jsonscan.Value) {
 	if at < 0 {
 		at = n.branchNamed(string(name))
 	}
-	if at < 0 || n.alternatives[at].isContainer() && !n.alternatives[at].takes(only.Value.Kind()) {
+	if at < 0 {
+		return -1, v
+	}
+	branch, kind := n.alternatives[at], only.Value.Kind()
+	isAmount := branch.connect.isVariableDecimal && kind == jsonscan.Number
+	if branch.isContainer() && !branch.takes(kind) && !isAmount {
 		return -1, v
 	}
 	return at, only.Value

@@ -47,6 +47,40 @@ func (e *encoder) logical(n *node, v jsonscan.Value) error {
 	return e.underlying(n, v)
 }
 
+// connectValue encodes a value of one of Connect's types, which may be in either form. The text of a decimal is always its bytes,
+// because files that were saved in the readable form may have those.
+func (e *encoder) connectValue(n *node, v jsonscan.Value) error {
+	only, hasOne := v.Only()
+	switch c, kind := n.connect, v.Kind(); {
+	case c.time != nil && kind == jsonscan.String:
+		value, err := c.time.Parse(string(v.Text()))
+		if err != nil {
+			return err
+		}
+		return e.integer(n, value)
+	case c.isVariableDecimal && kind == jsonscan.Number:
+		data, scale, err := ParseVariableDecimal(string(v.Raw()))
+		if err != nil {
+			return err
+		}
+		e.long(scale)
+		return e.bytes(n.recordFields[1].node, data)
+	case c.decimal != nil && kind == jsonscan.Number:
+		data, err := c.decimal.Parse(string(v.Raw()))
+		if err != nil {
+			return err
+		}
+		return e.bytes(n, data)
+	case c.decimal != nil && kind == jsonscan.String:
+		if err := e.checkBytes(c.decimal.decimal, v); err != nil {
+			return err
+		}
+	case c.decimal != nil && hasOne && string(only.Name.Text()) == unscaledMember:
+		return e.underlying(n, only.Value)
+	}
+	return e.underlying(n, v)
+}
+
 func parseUUID(text []byte) (uuid [16]byte, ok bool) {
 	if len(text) != len(sampleUUID) {
 		return uuid, false

@@ -15,7 +15,10 @@ type logical struct {
 	unit    time.Duration // Set for dates and times.
 }
 
-const meansInstant = "instant"
+const (
+	meansInstant   = "instant"
+	meansTimeOfDay = "time of day"
+)
 
 func logicalOf(s *Schema) logical {
 	name := textOf(s.properties, "logicalType")
@@ -32,9 +35,9 @@ func logicalOf(s *Schema) logical {
 	case "long timestamp-nanos", "long local-timestamp-nanos":
 		return logical{*name, meansInstant, time.Nanosecond}
 	case "int time-millis":
-		return logical{*name, "time of day", time.Millisecond}
+		return logical{*name, meansTimeOfDay, time.Millisecond}
 	case "long time-micros":
-		return logical{*name, "time of day", time.Microsecond}
+		return logical{*name, meansTimeOfDay, time.Microsecond}
 	case "bytes decimal", "fixed decimal", "bytes big-decimal", "string uuid", "fixed uuid", "fixed duration":
 		return logical{name: *name, meaning: *name}
 	}

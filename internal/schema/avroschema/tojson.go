@@ -27,8 +27,9 @@ func (t *Transcoder) ToJSON(data []byte, isReadable bool, limit int64, scratch *
 	if isReadable {
 		w.escapes = jsonscan.UpperCase
 	}
+	w.times = scratch.times[:0]
 	w.value(t.root)
-	scratch.out, scratch.members = w.out, w.members
+	scratch.out, scratch.members, scratch.times = w.out, w.members, w.times
 	return bytes.Clone(w.out), nil
 }
 
@@ -43,6 +44,7 @@ type writer struct {
 	members []member
 
 	out        []byte
+	times      []TimeMark
 	isReadable bool
 	escapes    jsonscan.Escapes
 }
@@ -118,6 +120,10 @@ func (w *writer) value(n *node) {
 
 // integer shows the number if it does not fit its logical type, as the specification demands.
 func (w *writer) integer(n *node, value int64) {
+	if w.isReadable && n.connect.time != nil {
+		w.out, w.times = n.connect.time.Append(w.out, w.times, value)
+		return
+	}
 	if w.isReadable && n.logical.hasText(value) {
 		w.out = append(n.logical.appendTime(append(w.out, '"'), value), '"')
 		return
@@ -142,15 +148,30 @@ func (w *writer) bytes(n *node, data []byte) {
 		}
 		w.out = append(hex.AppendEncode(w.out, data[10:]), '"')
 	case w.isReadable && n.decimal != nil:
-		if number, ok := FormatDecimal(data, n.decimal.scale); ok {
-			w.write(string(number))
-			return
-		}
-		w.write(`{"` + unscaledMember + `":`)
-		w.out = append(w.escapes.AppendLatin1(w.out, data), '}')
+		w.decimal(data, n.decimal.scale)
+	case w.isReadable && n.connect.decimal != nil:
+		w.decimal(data, n.connect.decimal.scale)
 	default:
 		w.out = w.escapes.AppendLatin1(w.out, data)
 	}
+}
+
+func (w *writer) decimal(data []byte, scale int64) {
+	if number, ok := FormatDecimal(data, scale); ok {
+		w.write(string(number))
+		return
+	}
+	w.write(`{"` + unscaledMember + `":`)
+	w.out = append(w.escapes.AppendLatin1(w.out, data), '}')
+}
+
+// variableDecimal writes the two fields of a [VariableScaleDecimal] as a number, and reports whether there is one.
+func (w *writer) variableDecimal(fields []member) bool {
+	scale, _ := readLong(w.dataAt(fields[0]))
+	length, data := readLong(w.dataAt(fields[1]))
+	number, ok := FormatDecimal(data[:length], scale)
+	w.write(string(number))
+	return ok
 }
 
 func (w *writer) union(n *node) {
@@ -167,6 +188,14 @@ func (w *writer) union(n *node) {
 
 func (w *writer) record(n *node) {
 	members, end := w.pushMembers()
+	if isNumber := w.isReadable && n.connect.isVariableDecimal && w.variableDecimal(members); !isNumber {
+		w.fields(n, members)
+	}
+	w.seek(end)
+	w.popMembers(members)
+}
+
+func (w *writer) fields(n *node, members []member) {
 	w.write("{")
 	for i, at := range n.byName {
 		if w.isReadable {
@@ -178,8 +207,6 @@ func (w *writer) record(n *node) {
 		w.write(",")
 	}
 	w.end('}')
-	w.seek(end)
-	w.popMembers(members)
 }
 
 func (w *writer) array(n *node) {

@@ -14,7 +14,13 @@ import (
 // The standard form is the JSON encoding of the Avro specification, in which a union's value names its type. Its fields are sorted by
 // name. The readable form is for people: fields are in the schema's order, optional values do not name their type, and logical types
 // are spelled out.
-type Transcoder struct{ root *node }
+type Transcoder struct {
+	root            *node
+	hasConnectTimes bool
+}
+
+// HasConnectTimes reports whether the readable form may have a [TimeMark].
+func (t *Transcoder) HasConnectTimes() bool { return t.hasConnectTimes }
 
 // Scratch is the memory of one conversion, which the next can use again. The zero value is ready for use.
 type Scratch struct {
@@ -24,7 +30,11 @@ type Scratch struct {
 	members  []member
 	given    []jsonscan.Member
 	defaults []insertion
+	times    []TimeMark
 }
+
+// Times returns the marks of the text that [Transcoder.ToJSON] has last returned, in their order.
+func (s *Scratch) Times() []TimeMark { return append([]TimeMark(nil), s.times...) }
 
 // node is a type with what a conversion would otherwise derive from it for each value.
 type node struct {
@@ -33,6 +43,7 @@ type node struct {
 	logical  logical
 	decimal  *decimal // It is nil unless values are shown as decimal numbers.
 	isUUID   bool     // The type is a UUID of 16 bytes.
+	connect  connectType
 
 	inner        *node // The type of an array's items, or of a map's values.
 	alternatives []*node
@@ -59,8 +70,13 @@ type recordField struct {
 // NewTranscoder prepares the conversions of a schema. An invalid default counts as none, because some serializers register such defaults.
 func NewTranscoder(s *Schema) *Transcoder {
 	nodes, types := map[*Schema]*node{}, s.types()
+	hasConnectTimes := false
 	for _, t := range types {
-		nodes[t] = &node{Schema: t, typeName: []byte(t.TypeName()), logical: logicalOf(t), decimal: t.readableDecimal(), isUUID: t.isBinaryUUID()}
+		nodes[t] = &node{
+			Schema: t, typeName: []byte(t.TypeName()), logical: logicalOf(t), decimal: t.readableDecimal(), isUUID: t.isBinaryUUID(),
+			connect: connectTypeOf(t),
+		}
+		hasConnectTimes = hasConnectTimes || nodes[t].connect.time != nil
 	}
 	defaults := &meter{left: maxDefaultsBytes, infersNull: true}
 	for _, t := range types {
@@ -76,7 +92,7 @@ func NewTranscoder(s *Schema) *Transcoder {
 		slices.SortFunc(n.byName, func(a, b int) int { return cmp.Compare(t.fields[a].name, t.fields[b].name) })
 		n.indexes = t.indexesByName()
 	}
-	return &Transcoder{nodes[s]}
+	return &Transcoder{nodes[s], hasConnectTimes}
 }
 
 func (s *Schema) indexesByName() map[string]int {

@@ -71,6 +71,9 @@ func (d *Document) parse(text []byte, forgetsItems bool) (Value, error) {
 	return Value{d, 0}, nil
 }
 
+// HasSpace reports whether the text has white space outside its strings.
+func (d *Document) HasSpace() bool { return d.hasSpace }
+
 // AppendCompact appends the text without the white space between its tokens.
 func (d *Document) AppendCompact(dst []byte) []byte {
 	if !d.hasSpace {

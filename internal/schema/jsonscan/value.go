@@ -45,6 +45,9 @@ func (v Value) Raw() []byte {
 	return v.document.text[t.start:t.end]
 }
 
+// Offset returns the position at which the value starts in the text.
+func (v Value) Offset() int { return int(v.token().start) }
+
 // String returns the start of the value's text, for an error message.
 func (v Value) String() string {
 	const maxBytes = 40

@@ -58,16 +58,22 @@ func (a avroCodec) validate(data []byte) error {
 	return a.withSizes(a.shape.Validate(data, a.limit(data)), data)
 }
 
-func (a avroCodec) toJSON(data []byte) ([]byte, error) { return a.toForm(data, Standard) }
+func (a avroCodec) toJSON(data []byte) ([]byte, error) {
+	d, err := a.toForm(data, Standard)
+	return d.Text, err
+}
 
-func (a avroCodec) toForm(data []byte, form Form) ([]byte, error) {
+func (a avroCodec) toForm(data []byte, form Form) (Decoded, error) {
 	if a.isRaw {
 		data = append(binary.AppendVarint(nil, int64(len(data))), data...)
 	}
 	memory := a.scratch.Get()
 	text, err := a.transcoder.ToJSON(data, form == Readable, a.limit(data), memory)
-	a.scratch.Put(memory, len(data)+len(text))
-	return text, a.withSizes(err, data)
+	defer a.scratch.Put(memory, len(data)+len(text))
+	if err != nil {
+		return Decoded{}, a.withSizes(err, data)
+	}
+	return Decoded{Text: text, Times: memory.Times()}, nil
 }
 
 func (a avroCodec) fromJSON(text []byte) ([]byte, error) { return a.encode(text, avroschema.Input{}) }

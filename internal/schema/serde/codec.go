@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
 )
 
 // Form is a way to spell a value as JSON.
@@ -141,15 +143,43 @@ func (c *Codec) HasBranch(name string) bool {
 // Decode returns data as JSON for people. The notes describe the parts of a Protobuf message that its JSON has no spelling for, and that
 // are shown in another way.
 func (c *Codec) Decode(data []byte, form Form) (text []byte, notes []string, err error) {
+	d, err := c.Show(data, form)
+	return d.Text, d.Notes, err
+}
+
+// Decoded is a value as JSON. Text and Notes are as for [Codec.Decode].
+type Decoded struct {
+	Text  []byte
+	Notes []string
+	// Times marks the dates and times of Kafka Connect in the readable form of an Avro value.
+	Times []avroschema.TimeMark
+}
+
+// Show is like [Codec.Decode], and also marks times.
+func (c *Codec) Show(data []byte, form Form) (d Decoded, err error) {
 	switch format := c.codec.(type) {
 	case avroCodec:
-		text, err = format.toForm(data, form)
+		d, err = format.toForm(data, form)
 	case protobuf:
-		text, notes, err = format.showAs(data, form)
+		d.Text, d.Notes, err = format.showAs(data, form)
 	default:
-		text, err = format.toJSON(data)
+		d.Text, err = format.toJSON(data)
 	}
-	return text, notes, err
+	return d, err
+}
+
+// HasConnectTimes reports whether [Codec.Show] may mark times.
+func (c *Codec) HasConnectTimes() bool {
+	a, isAvro := c.codec.(avroCodec)
+	return isAvro && a.transcoder.HasConnectTimes()
+}
+
+// Columns returns those of the table if it is an Avro schema of change events, and otherwise nil.
+func (c *Codec) Columns() []avroschema.Column {
+	if a, isAvro := c.codec.(avroCodec); isAvro {
+		return a.transcoder.Columns()
+	}
+	return nil
 }
 
 // Fits reports whether data is a value of the schema.
