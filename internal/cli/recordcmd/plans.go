@@ -45,7 +45,7 @@ type plans struct {
 func (c choices) forReading() (plans, error) {
 	p := plans{keys: c.keys, values: c.values, ignoresIDs: c.registry == noRegistry}
 	if c.keys.IsDefault() && !c.values.UsesSchemas() { // --encoding hex and the like need no registry at all.
-		p.keys = recordview.PlanFor(recordview.Text, nil)
+		p.keys = recordview.Plan{Source: recordview.FromBytes}
 	}
 	p.keys.Tolerated = c.tolerated(recordview.Key, p.keys)
 	p.values.Tolerated = c.tolerated(recordview.Value, p.values)

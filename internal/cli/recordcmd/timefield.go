@@ -68,6 +68,9 @@ func (p *timeFieldFilter) examine(v *view, document *jsonscan.Document, r *clust
 		return verdict{err: err}
 	}
 
+	if at, ok := p.connectTimeIn(v, document, r, value); ok {
+		return verdict{matches: p.from <= at && at < p.to}
+	}
 	root, _ := document.Parse(value.Text) // What is not JSON has no fields.
 	if root.Kind() != jsonscan.Object {
 		root, _ = document.Parse(value.Guessed().Text)
@@ -81,6 +84,29 @@ func (p *timeFieldFilter) examine(v *view, document *jsonscan.Document, r *clust
 		return verdict{lacksTime: true}
 	}
 	return verdict{matches: p.from <= at && at < p.to}
+}
+
+// connectTimeIn returns the field if it is a date or a timestamp of Kafka Connect, whose unit need not be guessed.
+func (p *timeFieldFilter) connectTimeIn(v *view, document *jsonscan.Document, r *cluster.Record, value recordview.Shown) (millis int64, ok bool) {
+	if !value.MayHaveTimes() {
+		return 0, false
+	}
+	readable, path := v.Show(v.ctx, r, recordview.Value, serde.Readable), p.path
+	if readable.Envelope != nil && path[0] != "payload" {
+		return 0, false
+	} else if readable.Envelope != nil {
+		path = path[1:]
+	}
+	field, _ := document.Parse(readable.Content()) // What is not JSON has no fields.
+	for _, name := range path {
+		field = lastMember(field, name)
+	}
+	for _, mark := range readable.Times() {
+		if field.Kind() == jsonscan.String && mark.At == field.Offset() {
+			return mark.UnixMilli()
+		}
+	}
+	return 0, false
 }
 
 // timeIn extracts a time from JSON: a string with a date or a Unix time, or a number of seconds, milliseconds,

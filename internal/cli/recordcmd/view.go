@@ -156,7 +156,7 @@ func (e recordEncoder) encode(r *cluster.Record) (err error) {
 func (s *view) newEncoder(topic string, side recordview.Side) (encoder, error) {
 	plan := s.Plan(side)
 	if !plan.UsesSchemas() {
-		return encoderFor(plan.Encoding, side), nil
+		return s.encoderFor(plan.Encoding, side), nil
 	}
 	encode, err := s.Encoder(s.ctx, topic, side)
 	lacksRegistry := err == recordview.ErrNoRegistry
@@ -170,20 +170,26 @@ func (s *view) newEncoder(topic string, side recordview.Side) (encoder, error) {
 	case plan.NeedsSchema:
 		return nil, err
 	case registryclient.IsAbsent(err) && side == recordview.Value:
-		return func(text []byte) ([]byte, error) { return text, s.CheckPlainValue(s.ctx, topic, text) }, nil
+		return func(text []byte) ([]byte, error) {
+			data, err := s.StoredText(text)
+			return data, cmp.Or(err, s.CheckPlainValue(s.ctx, topic, text))
+		}, nil
 	case lacksRegistry, registryclient.IsAbsent(err):
-		return encoderFor(recordview.Text, side), nil
+		return s.encoderFor(recordview.Text, side), nil
 	}
 	return nil, fmt.Errorf("%w; with --registry none, lines are written as they are", err)
 }
 
-func encoderFor(e recordview.Encoding, side recordview.Side) encoder {
+func (s *view) encoderFor(e recordview.Encoding, side recordview.Side) encoder {
 	return func(text []byte) ([]byte, error) {
 		data, err := e.Encode(text, nil)
 		if err != nil {
-			err = fmt.Errorf("the %s is not valid for %s %s: %w", side, side.EncodingFlag(), e, err)
+			return nil, fmt.Errorf("the %s is not valid for %s %s: %w", side, side.EncodingFlag(), e, err)
 		}
-		return data, err
+		if e == recordview.Text || e == recordview.JSON {
+			return s.StoredText(data)
+		}
+		return data, nil
 	}
 }
 

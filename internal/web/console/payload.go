@@ -28,6 +28,8 @@ type payloadText struct {
 	Clipboard string
 	Err       error
 	Notes     []string
+	// EnvelopeSchema is set if Text is the payload of one of Connect's envelopes.
+	EnvelopeSchema *payloadText
 	// matches are the parts of Text that the search has found, in order.
 	matches []browse.Span
 }
@@ -72,6 +74,9 @@ func textOf(s recordview.Shown, limit int) payloadText {
 
 // fullTextOf is like textOf, but indents JSON and shows binary data as a hex dump. search may be nil.
 func fullTextOf(s recordview.Shown, limit int, search *browse.Search) payloadText {
+	if s.Envelope != nil {
+		return fullEnvelopeOf(s, limit, search)
+	}
 	t := textOf(s, limit)
 	t.Clipboard = clipboardOf(s, limit)
 	if t.Kind == "binary" {

@@ -106,7 +106,11 @@ func (c *recordColumns) cellsOf(x *cluster.Record, key, value recordview.Shown, 
 	}
 	fields := recordfield.New(key.Text, value.Guessed().Text, x.Headers) // As in a filter, a URL-encoded value has fields.
 	if isSurveying {
-		c.survey(fields)
+		offered := fields
+		if key.Envelope != nil || value.Envelope != nil {
+			offered = recordfield.New(key.WithoutSchema(), value.Guessed().WithoutSchema(), x.Headers)
+		}
+		c.survey(offered)
 		c.surveyedBytes += len(key.Text) + len(value.Text) + exampleBytes*(1+len(x.Headers))
 	}
 

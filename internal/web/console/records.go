@@ -87,7 +87,7 @@ func (q *recordQuery) rowOf(x *cluster.Record) recordRow {
 
 	return recordRow{
 		Partition: x.Partition, Offset: x.Offset, Time: x.Timestamp, IsAborted: x.Aborted,
-		Key: excerptOf(key, q.search.key, narrowCell), Value: excerptOf(value, q.search.value, valueCell),
+		Key: previewOf(key, q.search.key, narrowCell), Value: valuePreviewOf(key, value, q.search.value, valueCell),
 		Headers: len(x.Headers), FoundHeader: q.search.firstHeader(x.Headers),
 		Fields: q.columns.cellsOf(x, key, value, q.search), isDeadLetter: transfer.ReadLetter(x).Topic != "",
 	}

@@ -192,6 +192,9 @@ type textSegment struct {
 	IsMatch bool
 }
 
+// HasMatch reports whether the search has found anything in the text.
+func (t payloadText) HasMatch() bool { return len(t.matches) > 0 }
+
 // Segments splits the text at its matches.
 func (t payloadText) Segments() (segments []textSegment) {
 	end := 0

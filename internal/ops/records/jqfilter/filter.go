@@ -163,7 +163,7 @@ func (f *Filter) mayMeanOtherForm(failure error) bool {
 		// Every optional value is an object in Avro's standard form, where a wrong member would be null and hide the mistake.
 		return slices.ContainsFunc(bothSides[:], f.namesMemberOfOtherForm)
 	}
-	return true
+	return !s.hasEnvelope // A function for text must not succeed on the Base64 of a decimal.
 }
 
 // namesMemberOfOtherForm reports whether the expression names a member of an object that only the other form of a side may have.

@@ -53,7 +53,7 @@ func (r *rewriter) function(f *gojq.Func) string {
 		if len(f.Args) != 0 {
 			return r.rejectArity(f)
 		}
-		return r.adapted(step{cost: linear(4), correct: splitFraction}, "($_0 | fromdate) + $_1", ".", "0")
+		return r.adapted(step{cost: linear(4), adapt: timesAsText, correct: splitFraction}, "($_0 | fromdate) + $_1", ".", "0")
 	case "tostring", "tojson", "to_entries":
 		return r.callWithValues(f, linear(8), 0)
 	case "tonumber":
@@ -98,6 +98,8 @@ func adapterOf(function string) adapter {
 		return numberAsText
 	case "has":
 		return asName
+	case "tostring", "tojson", "join":
+		return timesAsText
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
+	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
 	"github.com/barnabas-log/barnabas/internal/schema/jsonscan"
 )
 
@@ -96,7 +97,13 @@ func (in *input) addUnread() {
 }
 
 func (in *input) parseSide(which recordview.Side, wanted *reads) any {
-	shown := in.sides[which].shown
+	shown, s := in.sides[which].shown, &in.budget.spellings
+	if shown.Envelope != nil {
+		s.hasSchema, s.hasEnvelope, s.hasRawDecimals = true, true, s.hasRawDecimals || in.isOtherForm
+		if !in.isOtherForm {
+			return in.parseEnvelope(shown, wanted)
+		}
+	}
 	if in.isOtherForm {
 		shown = shown.OtherForm()
 	}
@@ -107,7 +114,6 @@ func (in *input) parseSide(which recordview.Side, wanted *reads) any {
 		root = in.scan(shown.Text)
 	}
 
-	s := &in.budget.spellings
 	s.hasTextualNumbers = s.hasTextualNumbers || shown.HasTextualNumbers()
 	s.hasRawDecimals = s.hasRawDecimals || shown.IsStandard() && !shown.HasTextualNumbers()
 	s.hasSchema = s.hasSchema || shown.Encoding == recordview.BySchema
@@ -118,7 +124,7 @@ func (in *input) parseSide(which recordview.Side, wanted *reads) any {
 		return nil
 	}
 
-	value := convert(root, wanted)
+	value := s.convert(root, wanted, shown.Times())
 	hasStoredText := shown.Encoding == recordview.URL || shown.Encoding == recordview.MsgPack || shown.Encoding == recordview.Internal
 	if object, ok := value.(map[string]any); ok && hasStoredText {
 		s.stored = append(s.stored, storedObject{object, shown.Stored})
@@ -127,6 +133,21 @@ func (in *input) parseSide(which recordview.Side, wanted *reads) any {
 		return withNumbers(value)
 	}
 	return value
+}
+
+// parseEnvelope skips the schema, which is most of the text, unless the expression reads it.
+func (in *input) parseEnvelope(shown recordview.Shown, wanted *reads) any {
+	object := map[string]any{}
+	add := func(name string, text []byte, times []avroschema.TimeMark) {
+		if ofMember := wanted.of(name); ofMember != nil {
+			if root := in.scan(text); in.budget.spend(parseCost(text)) {
+				object[name] = in.budget.spellings.convert(root, ofMember, times)
+			}
+		}
+	}
+	add("schema", shown.Envelope.Schema, nil)
+	add("payload", shown.Envelope.Payload, shown.Times())
+	return object
 }
 
 // scan returns an absent value for a text that is not JSON.
@@ -168,25 +189,28 @@ func mayBeJSON(text []byte) bool {
 }
 
 // convert builds what is wanted of a value. Numbers stay text, so that 64-bit ids keep all their digits.
-func convert(v jsonscan.Value, wanted *reads) any {
+func (s *spellings) convert(v jsonscan.Value, wanted *reads, times []avroschema.TimeMark) any {
 	switch v.Kind() {
 	case jsonscan.Object:
 		object := map[string]any{}
 		for name, member := range v.Members() {
 			if wanted.isWhole {
-				object[string(name.Text())] = convert(member, wanted)
+				object[string(name.Text())] = s.convert(member, wanted, times)
 			} else if ofMember := wanted.members[string(name.Text())]; ofMember != nil {
-				object[string(name.Text())] = convert(member, ofMember)
+				object[string(name.Text())] = s.convert(member, ofMember, times)
 			}
 		}
 		return object
 	case jsonscan.Array:
 		items, whole := []any{}, &reads{isWhole: true}
 		for _, item := range v.Items() {
-			items = append(items, convert(item, whole))
+			items = append(items, s.convert(item, whole, times))
 		}
 		return items
 	case jsonscan.String:
+		if len(times) > 0 {
+			return s.stringOrTime(v, times)
+		}
 		return string(v.Text())
 	case jsonscan.Number:
 		return json.Number(v.Raw())

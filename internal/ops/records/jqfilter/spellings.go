@@ -16,7 +16,7 @@ import (
 // spellings lets a value that has two spellings be used as either. A 64-bit integer of Protobuf is a number and its digits, and a
 // URL-encoded value is an object and the stored text. The expression gets the former, unless a step needs text.
 type spellings struct {
-	hasTextualNumbers, hasSchema bool
+	hasTextualNumbers, hasSchema, hasEnvelope bool
 	// hasRawDecimals is set for Avro's standard form, in which the text "2" may be 0.50.
 	hasRawDecimals bool
 	// mixed is the first step that has compared values of different types, neither of which is null. doubted is that step of the
@@ -26,6 +26,7 @@ type spellings struct {
 	failed, unreached *step
 	// stored has the key and the value if they were decoded to objects without a schema.
 	stored []storedObject
+	times  timeTexts
 	// isPartial means that the fields above do not cover the key or the value, which the expression does not read.
 	isPartial bool
 	// hasMetNull means that a step has failed on null. In the other form of a schema, the field may exist.
@@ -88,6 +89,9 @@ func withNumbers(value any) any {
 func (s *spellings) text(value any) any {
 	switch v := value.(type) {
 	case json.Number:
+		if text, isTime := s.textOfTime(value); isTime {
+			return text
+		}
 		if s.hasTextualNumbers {
 			return string(v)
 		}
@@ -158,7 +162,7 @@ func asName(s *spellings, operands []any) error {
 
 // alike is for the steps that compare or join two values.
 func alike(s *spellings, operands []any) error {
-	if s.hasTextualNumbers || len(s.stored) > 0 {
+	if s.hasTextualNumbers || len(s.stored)+len(s.times) > 0 {
 		operands[0], operands[1] = s.like(operands[0], operands[1]), s.like(operands[1], operands[0])
 	}
 	return nil
@@ -174,6 +178,7 @@ func asItem(s *spellings, operands []any) error {
 
 // compared is for == and !=.
 func compared(s *spellings, operands []any) error {
+	s.spellTimes(operands)
 	err := alike(s, operands)
 	switch a, b := operands[0], operands[1]; {
 	case a == nil || b == nil:
@@ -187,6 +192,7 @@ func compared(s *spellings, operands []any) error {
 
 // ordered is for < and its relatives. In jq any text or object is greater than any number, which would select every record.
 func ordered(s *spellings, operands []any) error {
+	s.spellTimes(operands)
 	for i, operand := range operands {
 		switch text, isText := operand.(string); {
 		case s.hasSchema && gojq.TypeOf(operand) == "object" && isMoment(operands[1-i]): // Such as a Timestamp that is out of range.

@@ -37,6 +37,7 @@ const (
 	Float    Encoding = "float"
 	UUID     Encoding = "uuid"
 	Internal Encoding = "internal" // It applies to the coordinators' topics, and cannot be chosen.
+	Connect  Encoding = "connect"  // It is the readable form of an envelope of Kafka Connect's JSON converter, and cannot be chosen either.
 )
 
 // Encodings returns the names from which a user chooses, with "auto" first.

@@ -83,6 +83,9 @@ func (v *View) Describe(ctx context.Context, r *cluster.Record, side Side, s Sho
 	if s.Encoding == BySchema {
 		return v.describeSchema(ctx, PayloadOf(r, side), s)
 	}
+	if s.Encoding == Connect {
+		return v.describeEnvelope(s), nil
+	}
 	part = describeEncoding(s, v.Plan(side).Guesses || side == Key)
 	if s.misfit != nil {
 		part.Undecoded, err = v.describeUndecoded(ctx, PayloadOf(r, side), *s.misfit)
@@ -161,7 +164,7 @@ func (v *View) Encode(ctx context.Context, p *serde.Payload, part *Part, isSaved
 			p.Data = part.Stored
 		}
 	case FromEncoding:
-		p.Data, err = part.encodeAs(plan.Encoding, side)
+		p.Data, err = v.encodeWithoutSchema(part, plan.Encoding, side, isSaved)
 		if err != nil {
 			return fmt.Errorf("it is not valid for the encoding %q: %w", plan.Encoding, err)
 		}
@@ -213,6 +216,17 @@ func (part *Part) isNull() bool {
 // holdsAnyJSON reports whether the text is JSON even if it is a string or null.
 func (part *Part) holdsAnyJSON() bool { return part.Encoding == JSON || part.Encoding == MsgPack }
 
+func (v *View) encodeWithoutSchema(part *Part, e Encoding, side Side, isSaved bool) ([]byte, error) {
+	if e == Connect {
+		return v.encodeEnvelope(part)
+	}
+	data, err := part.encodeAs(e, side)
+	if err != nil || e != JSON || isSaved {
+		return data, err
+	}
+	return v.StoredText(data)
+}
+
 func (v *View) encodeBySchema(ctx context.Context, p *serde.Payload, part *Part, plan Plan, isSaved bool) (err error) {
 	c, saved := plan.File, cmp.Or(part.Schema, new(Schema))
 	if plan.Source == FromRegistry {
@@ -231,8 +245,10 @@ func (v *View) encodeBySchema(ctx context.Context, p *serde.Payload, part *Part,
 		return fmt.Errorf("it needs a schema: register one under the subject %s", p.Subject())
 	case part.Stored != nil:
 		p.Data, err = part.encodeAs(JSON, SideOf(*p))
-	case !isSaved && !p.IsKey:
-		err = v.CheckPlainValue(ctx, p.Topic, p.Data)
+	case !isSaved:
+		if p.Data, err = v.StoredText(p.Data); err == nil && !p.IsKey {
+			err = v.CheckPlainValue(ctx, p.Topic, p.Data)
+		}
 	}
 	return err
 }

@@ -11,9 +11,12 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
+	"github.com/barnabas-log/barnabas/internal/schema/connectjson"
 	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
@@ -41,6 +44,7 @@ type View struct {
 	// Judge decides whether bytes have the schema that they seem to name.
 	Judge Judge
 
+	envelopes connectjson.Codec
 	// warned has the warnings that are given only once.
 	warned          map[string]bool
 	allowsPlainJSON bool
@@ -78,7 +82,10 @@ type Shown struct {
 	Err error
 	// Notes describe the parts that the schema has decoded, but that are not shown in their usual form.
 	Notes []string
+	// Envelope has the parts of Text if the encoding is Connect. It is nil otherwise.
+	Envelope *connectjson.Envelope
 
+	times    []avroschema.TimeMark
 	bySchema *decoding
 	// misfit is the ID of a schema that the registry has, and that has not decoded the bytes. It is nil otherwise.
 	misfit *serde.SchemaID
@@ -124,7 +131,7 @@ func namesSchema(r *cluster.Record) bool {
 	return PayloadOf(r, Key).HasSchema() || PayloadOf(r, Value).HasSchema()
 }
 
-// Show decodes the key or the value of a record. Only the readable form decodes the internal topics.
+// Show decodes the key or the value of a record. Only the readable form decodes the internal topics and Connect's envelopes.
 func (v *View) Show(ctx context.Context, r *cluster.Record, side Side, form serde.Form) Shown {
 	p, plan := PayloadOf(r, side), v.Plan(side)
 	s := Shown{Text: p.Data, Stored: p.Data}
@@ -139,6 +146,9 @@ func (v *View) Show(ctx context.Context, r *cluster.Record, side Side, form serd
 		}
 	case plan.NeedsSchema || p.HasSchema():
 		s.Err = v.applySchema(ctx, p, form, &s)
+	}
+	if form == serde.Readable && connectjson.MayBeEnvelope(p.Data) {
+		v.openEnvelope(&s)
 	}
 	if plan.Guesses {
 		return s.Guessed()
@@ -165,7 +175,7 @@ func (v *View) applySchema(ctx context.Context, p serde.Payload, form serde.Form
 	if err != nil || d.codec == nil {
 		return err
 	}
-	text, notes, err := d.codec.Decode(d.data, form)
+	decoded, err := d.codec.Show(d.data, form)
 	if err != nil {
 		if d.file == "" {
 			s.misfit = &d.id
@@ -180,7 +190,7 @@ func (v *View) applySchema(ctx context.Context, p serde.Payload, form serde.Form
 		}
 		d.isDoubtful = verdict == IsDoubtful
 	}
-	s.Text, s.Notes, s.Encoding, s.bySchema = text, notes, BySchema, d
+	s.Text, s.Notes, s.times, s.Encoding, s.bySchema = decoded.Text, decoded.Notes, decoded.Times, BySchema, d
 	return nil
 }
 
@@ -254,7 +264,7 @@ func (s Shown) IsEditable() bool {
 		_, err := MsgPack.Encode(s.Text, s.Stored)
 		return err == nil
 	}
-	return s.Encoding == BySchema
+	return s.Encoding == BySchema || s.Encoding == Connect && utf8.Valid(s.Stored)
 }
 
 // HasTextualNumbers reports whether its numbers are text when they are stored, or in the standard form.
@@ -266,20 +276,24 @@ func (s Shown) HasTextualNumbers() bool {
 func (s Shown) IsStandard() bool { return s.Encoding == BySchema && s.bySchema.form == serde.Standard }
 
 // OtherFormMayHave reports whether [Shown.OtherForm] may have an object with that member where this form has no object. Avro's standard
-// form adds only the objects that name the branch of a union.
+// form adds only the objects that name the branch of a union. A stored envelope adds those of decimals with a variable scale.
 func (s Shown) OtherFormMayHave(member string) bool {
 	if s.Encoding != BySchema {
-		return false
+		return s.Encoding == Connect && (member == "scale" || member == "value")
 	}
 	codec := s.bySchema.codec
 	return s.IsStandard() || codec.IsProtobuf() || codec.HasBranch(member)
 }
 
-// OtherForm returns the readable form for the standard one, and the reverse.
+// OtherForm returns the readable form for the standard one, and the reverse. For a readable envelope, it returns the stored one.
 func (s Shown) OtherForm() Shown {
+	if s.Encoding == Connect {
+		return Shown{Text: s.Stored, Stored: s.Stored}
+	}
 	if d := s.bySchema; s.Encoding == BySchema {
 		s.bySchema = &decoding{d.Codec, d.data, !d.form, d.isDoubtful}
-		s.Text, s.Notes, s.Err = d.codec.Decode(d.data, !d.form)
+		decoded, err := d.codec.Show(d.data, !d.form)
+		s.Text, s.Notes, s.times, s.Err = decoded.Text, decoded.Notes, decoded.Times, err
 	}
 	return s
 }

@@ -1,0 +1,47 @@
+package console
+
+import (
+	"github.com/barnabas-log/barnabas/internal/ops/records/browse"
+	"github.com/barnabas-log/barnabas/internal/ops/records/changeevent"
+	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
+)
+
+// previewOf is like excerptOf, but shows the first of some shorter texts that has a match of the search. Without a match anywhere, that
+// is the very first. An envelope's payload is the last of them.
+func previewOf(s recordview.Shown, search *browse.Search, size cellSize, shorter ...[]byte) payloadText {
+	if s.Envelope != nil {
+		shorter = append(shorter, s.Envelope.Payload)
+	}
+	for _, text := range shorter {
+		if !hasMatch(search, s) || search.In(text) {
+			t := excerptOf(rawPayload(text), search, size)
+			t.Size = len(s.Stored)
+			return t
+		}
+	}
+	return excerptOf(s, search, size)
+}
+
+// valuePreviewOf is like previewOf, and sums up a change event.
+func valuePreviewOf(key, value recordview.Shown, search *browse.Search, size cellSize) payloadText {
+	event, isEvent := changeevent.Summarize(key, value)
+	if !isEvent {
+		return previewOf(value, search, size)
+	}
+	t := previewOf(value, search, size, event.Text)
+	if t.Kind != "binary" {
+		t.Kind = event.Operation
+	}
+	return t
+}
+
+// fullEnvelopeOf shows the payload, and keeps the schema apart because it is far longer. The copy button gives the stored envelope,
+// which is what Connect can read.
+func fullEnvelopeOf(s recordview.Shown, limit int, search *browse.Search) payloadText {
+	part := func(text []byte) payloadText {
+		return fullTextOf(recordview.Shown{Text: text, Stored: s.Stored, Encoding: s.Encoding}, limit, search)
+	}
+	t := part(s.Envelope.Payload)
+	t.Schema, t.Clipboard, t.EnvelopeSchema = "payload", clipboardOf(rawPayload(s.Stored), limit), new(part(s.Envelope.Schema))
+	return t
+}
