@@ -7,6 +7,7 @@ import (
 	"crypto/rsa"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -24,6 +25,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/security/oauth"
 	"github.com/barnabas-log/barnabas/sasl"
 )
+
+// ErrNoToken means that the settings have neither a token nor a way to obtain one.
+var ErrNoToken = errors.New("OAUTHBEARER requires a token")
 
 // OAuth says how to obtain an OAUTHBEARER token.
 type OAuth struct {
@@ -117,7 +121,7 @@ func (s *Settings) oauthMechanism() (sasl.Mechanism, error) {
 	case o.UnsecuredClaims != nil:
 		token = o.unsecuredToken
 	default:
-		return nil, misuse.Errorf("OAUTHBEARER requires a token: set BARNABAS_TOKEN, or sasl.oauthbearer.token.endpoint.url with client credentials")
+		return nil, misuse.Errorf("%w: set BARNABAS_TOKEN, or sasl.oauthbearer.token.endpoint.url with client credentials", ErrNoToken)
 	}
 	return sasl.OAuthBearer(token, o.Grant.Extensions), nil
 }

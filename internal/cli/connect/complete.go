@@ -85,7 +85,8 @@ func (f *Flags) CompleteGroups(_ *cobra.Command, _ []string, prefix string) ([]s
 	})
 }
 
-func completeClusters(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+// CompleteClusters offers the entries of the clusters file.
+func CompleteClusters(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 	n, err := clientconfig.ReadClusters(clientconfig.ClustersFile())
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveError

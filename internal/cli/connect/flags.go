@@ -52,6 +52,7 @@ type Flags struct {
 	// cluster and properties name the source of the connection settings, which the other flags extend.
 	cluster, properties string
 	overrides           []string // The values of -X.
+	named               []string // The values of --cluster, if the command accepts several.
 	entry               string   // The entry of the clusters file that is in use, even if a flag replaces its brokers.
 	// Settings holds the values of the flags, and Resolved the result of combining them with the files.
 	Settings clientconfig.Settings
@@ -96,7 +97,8 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	cmd.PersistentFlags().AddFlagSet(flags)
 	flags = cmd.PersistentFlags()
 
-	cmdline.CompleteFlag(cmd, "cluster", completeClusters)
+	cmdline.RejectRepeats(flags.Lookup("cluster"))
+	cmdline.CompleteFlag(cmd, "cluster", CompleteClusters)
 	cmdline.CompleteFlag(cmd, "sasl", cmdline.Words("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"))
 	cmdline.Alias(flags, "brokers", "bootstrap-server", "broker-list", "bootstrap-controller")
 	cmdline.Alias(flags, "command-config", "F", "consumer.config", "producer.config")
@@ -117,9 +119,9 @@ func (f *Flags) Add(cmd *cobra.Command) {
 
 // check validates the flags and normalizes the broker addresses.
 func (f *Flags) check() error {
-	f.advised, f.responder = new(syncmap.Map), new(atomic.Pointer[string])
-	if f.Timeout <= 0 {
-		return misuse.Errorf("--timeout %s: want more than 0", f.Timeout)
+	f.beginRun()
+	if err := f.checkTimeout(); err != nil {
+		return err
 	}
 	if err := f.resolveSettings(); err != nil {
 		return err
@@ -129,6 +131,15 @@ func (f *Flags) check() error {
 	var err error
 	f.Brokers, err = brokerAddresses(f.Brokers)
 	return err
+}
+
+func (f *Flags) beginRun() { f.advised, f.responder = new(syncmap.Map), new(atomic.Pointer[string]) }
+
+func (f *Flags) checkTimeout() error {
+	if f.Timeout <= 0 {
+		return misuse.Errorf("--timeout %s: want more than 0", f.Timeout)
+	}
+	return nil
 }
 
 // resolveSettings resolves the connection settings. Flags take precedence over files.
@@ -153,14 +164,19 @@ func (f *Flags) resolveSettings() (err error) {
 	}
 	f.Resolved = f.Settings.Over(s)
 	f.Resolved.Brokers = f.Brokers
-	f.Conn, f.Registry = conn.Options{}, f.Resolved.Registry
+	if f.quiet {
+		return f.applyResolved(nil)
+	}
+	return f.applyResolved(clientconfig.AskPassword)
+}
+
+// applyResolved derives the connection options from the resolved settings. prompt asks for a missing password, and may be nil.
+func (f *Flags) applyResolved(prompt func(user string) (string, error)) error {
+	f.Conn, f.Registry = conn.Options{Dial: f.dial}, f.Resolved.Registry
 	if f.Resolved.ReadOnly {
 		f.Conn.Check = f.rejectChanges
 	}
-	if f.quiet {
-		return f.Resolved.Apply(&f.Conn, nil)
-	}
-	return f.Resolved.Apply(&f.Conn, clientconfig.AskPassword)
+	return f.Resolved.Apply(&f.Conn, prompt)
 }
 
 // readProperties returns the settings of --command-config and -X.
@@ -193,25 +209,37 @@ func (f *Flags) readProperties() (*clientconfig.Settings, error) {
 	return s, nil
 }
 
-// brokerAddresses normalizes broker addresses with [HostPort], and resolves those that name SRV records.
-func brokerAddresses(named []string) ([]string, error) {
-	var out []string
+// brokerAddresses is like [NormalizeBrokers], and also resolves the addresses that name SRV records.
+func brokerAddresses(named []string) (out []string, _ error) {
+	addresses, err := NormalizeBrokers(named)
+	if err != nil {
+		return nil, err
+	}
+	for _, address := range addresses {
+		if !cluster.IsSRV(address) {
+			out = append(out, address)
+			continue
+		}
+		targets, err := cluster.LookupSRV(context.Background(), address)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, targets...)
+	}
+	return out, nil
+}
+
+// NormalizeBrokers applies [HostPort] to each address that is not an SRV record. It fails if there is no address.
+func NormalizeBrokers(named []string) (out []string, err error) {
 	for _, text := range named {
 		address := strings.TrimSpace(text)
 		if address == "" {
 			continue
 		}
-		if cluster.IsSRV(address) {
-			targets, err := cluster.LookupSRV(context.Background(), address)
-			if err != nil {
+		if !cluster.IsSRV(address) {
+			if address, err = HostPort(address); err != nil {
 				return nil, err
 			}
-			out = append(out, targets...)
-			continue
-		}
-		address, err := HostPort(address)
-		if err != nil {
-			return nil, err
 		}
 		out = append(out, address)
 	}

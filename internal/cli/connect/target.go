@@ -20,7 +20,7 @@ import (
 func (f *Flags) chooseCluster() (*clientconfig.Settings, error) {
 	for _, name := range []string{"cluster", "command-config"} {
 		if flag := f.FlagSet.Lookup(name); flag.Changed && flag.Value.String() == "" { // Most likely, a script's variable is unset.
-			return nil, misuse.Errorf("--%s is empty: give it a value, or leave it out", name)
+			return nil, emptyFlagError(name)
 		}
 	}
 	isNamedByFlag := f.FlagSet.Changed("cluster")
@@ -41,6 +41,10 @@ func (f *Flags) chooseCluster() (*clientconfig.Settings, error) {
 		return s, nil
 	}
 	return f.overNamedCluster(s, isNamedByFlag)
+}
+
+func emptyFlagError(name string) error {
+	return misuse.Errorf("--%s is empty: give it a value, or leave it out", name)
 }
 
 // overNamedCluster completes s from the named entry of the clusters file, or from the default entry.

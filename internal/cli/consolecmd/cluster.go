@@ -2,16 +2,68 @@ package consolecmd
 
 import (
 	"cmp"
+	"context"
+	"fmt"
+	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/security/usage"
 	"github.com/barnabas-log/barnabas/internal/web/console"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
+
+// newPages returns the console of the clusters, and a function that stops it. A single cluster must respond, so that a wrong address
+// fails at once. Of several, any may be down.
+func (f *flags) newPages(cmd *cobra.Command, clusters []*connect.Flags, login string, o gateway.Options) (_ http.Handler, stop func(), _ error) {
+	var served []console.Cluster
+	for _, c := range clusters {
+		options, err := f.optionsFor(cmd, c)
+		if err != nil && len(clusters) > 1 {
+			err = fmt.Errorf("cluster %q: %w", c.ClusterName, err)
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		c.Conn.SoftwareName = usage.Console
+		served = append(served, console.Cluster{Name: c.ClusterName, Backend: &backend{open: c.Open, login: login}, Options: options})
+	}
+
+	if len(served) > 1 {
+		o.Backend = &backend{login: login}
+		g := gateway.New(o)
+		several := console.RegisterSeveral(g, served)
+		return g, func() { several.Stop(context.Background()) }, nil
+	}
+	if err := clusters[0].WithSession(cmd.Context(), func(*admin.Client) error { return nil }); err != nil {
+		return nil, nil, err
+	}
+	o.Backend = served[0].Backend
+	g := gateway.New(o)
+	one := console.Register(g, served[0].Options)
+	return g, func() {
+		one.Stop(context.Background())
+		g.Close()
+	}, nil
+}
+
+// describe names several clusters by their entries, and a single one by its brokers.
+func describe(clusters []*connect.Flags) string {
+	if len(clusters) == 1 {
+		return strings.Join(clusters[0].Brokers, ",")
+	}
+	var names []string
+	for _, c := range clusters {
+		names = append(names, phrase.Printable(c.ClusterName))
+	}
+	return strings.Join(names, ", ")
+}
 
 // optionsFor returns the options of one cluster's pages. Whatever belongs to a cluster must come from c, and not from the command's
 // own flags, so that it never reaches another cluster. It must not connect, because the cluster may be down.

@@ -11,19 +11,17 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/nodestatus"
-	"github.com/barnabas-log/barnabas/internal/security/usage"
-	"github.com/barnabas-log/barnabas/internal/web/console"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/internal/web/httpapi"
 )
@@ -49,14 +47,18 @@ func New() *cobra.Command {
 		Short: "Serve the web console for any Kafka cluster",
 		Long: `Serve the web console for any Kafka cluster, until interrupted. Barnabas nodes also serve it themselves, at http.listen.
 
+Repeat --cluster to serve several clusters, with a switch and an overview of their health. Each then gets only the
+credentials and the registry of its own entry in the clusters file.
+
 Every visitor acts with this command's credentials, so the console listens on loopback. If the command has credentials, it
 admits only a browser that has opened the printed URL, which has a secret token. To listen on another address, or to keep one
 URL across restarts, set BARNABAS_CONSOLE_LOGIN to NAME:PASSWORD, which visitors must then enter instead.`,
-		Example: "  barnabas console -b kafka-1:9092\n  barnabas console -b kafka-1:9092 --registry http://registry:8081 --read-only",
-		Args:    cmdline.Args(cobra.NoArgs),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+		Example: "  barnabas console -b kafka-1:9092\n  barnabas console -b kafka-1:9092 --registry http://registry:8081 --read-only\n" +
+			"  barnabas console --cluster prod --cluster staging",
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
-	f.Add(cmd)
+	f.AddForSeveral(cmd)
 	cmd.Flags().StringVar(&f.listen, "listen", "127.0.0.1:9645", "`HOST:PORT` to serve the console on")
 	cmd.Flags().StringVar(&f.externalURL, "external-url", "", "`URL` under which a reverse proxy serves the console, with any path prefix")
 	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "reject all changes")
@@ -76,27 +78,25 @@ func (f *flags) run(cmd *cobra.Command) error {
 	if external != nil && login == "" && !nodestatus.IsLoopback(external.Hostname()) {
 		return misuse.Errorf("--external-url %s: every visitor would act with your credentials; set %s=NAME:PASSWORD", external, loginVariable)
 	}
-	options, err := f.optionsFor(cmd, &f.Flags)
-	if err != nil {
-		return err
-	}
-	if err := f.WithSession(cmd.Context(), func(*admin.Client) error { return nil }); err != nil {
-		return err
-	}
-	l, err := f.openListener(cmd)
+	clusters, err := f.Clusters(cmd, "listen", "external-url", "read-only")
 	if err != nil {
 		return err
 	}
 	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-	f.Conn.SoftwareName = usage.Console
-	g := gateway.New(gateway.Options{Backend: &backend{open: f.Open, login: login}, ExternalURL: external, MaxBodyBytes: maxBodyBytes, Log: log})
-	defer g.Close()
-	defer console.Register(g, options).Stop(context.Background())
-	handler, address := f.protect(g, l.Addr(), external, login)
+	pages, stop, err := f.newPages(cmd, clusters, login, gateway.Options{ExternalURL: external, MaxBodyBytes: maxBodyBytes, Log: log})
+	if err != nil {
+		return err
+	}
+	defer stop()
+	l, err := f.openListener(cmd)
+	if err != nil {
+		return err
+	}
+	handler, address := protect(pages, clusters, l.Addr(), external, login)
 	server := httpapi.NewHTTPServer(gateway.StripPrefix(external, handler), log)
 	defer server.Close()
 	defer context.AfterFunc(cmd.Context(), func() { server.Close() })()
-	if err := f.Printf(cmd, map[string]string{"url": address}, "the console for %s is at %s\n", strings.Join(f.Brokers, ","), address); err != nil {
+	if err := f.Printf(cmd, map[string]string{"url": address}, "the console for %s is at %s\n", describe(clusters), address); err != nil {
 		return errors.Join(err, l.Close())
 	}
 	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -106,12 +106,12 @@ func (f *flags) run(cmd *cobra.Command) error {
 }
 
 // protect keeps web pages and the machine's other users from a console without a login. It also returns the URL to open.
-func (f *flags) protect(pages http.Handler, at net.Addr, external *url.URL, login string) (_ http.Handler, address string) {
+func protect(pages http.Handler, clusters []*connect.Flags, at net.Addr, external *url.URL, login string) (_ http.Handler, address string) {
 	address = "http://" + at.String() + "/console"
 	if login != "" {
 		return pages, address
 	}
-	if hasCredentials(&f.Flags) {
+	if slices.ContainsFunc(clusters, hasCredentials) {
 		token, prefix := rand.Text(), ""
 		if external != nil { // The cookie must be set for the host name that the browser will use.
 			address, prefix = external.String()+"/console", external.Path

@@ -23,8 +23,8 @@ func TestCredentialsServeOnlyTheBrowserWithThePrintedURL(t *testing.T) {
 		if prefix != "" {
 			external = &url.URL{Scheme: "http", Host: server.Listener.Addr().String(), Path: prefix}
 		}
-		f := flags{Flags: connection}
-		handler, printed := f.protect(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), server.Listener.Addr(), external, login)
+		clusters := []*connect.Flags{{}, &connection} // One cluster with credentials is enough.
+		handler, printed := protect(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), clusters, server.Listener.Addr(), external, login)
 		server.Config.Handler = gateway.StripPrefix(external, handler)
 		server.Start()
 		defer server.Close()

@@ -200,6 +200,9 @@ func (s *shell) runCommand(ctx context.Context, words []string) error {
 		if !f.Changed || f.Hidden || cmd.Flag(f.Name) == nil || f.Name == "json" { // Skip hidden aliases, which have also set their target flag.
 			return
 		}
+		if f.Name == "cluster" && namesCluster(cmd, rest) { // The line's cluster takes precedence, and a command rejects two.
+			return
+		}
 		values := []string{f.Value.String()}
 		if list, ok := f.Value.(pflag.SliceValue); ok {
 			values = list.GetSlice()
@@ -224,6 +227,18 @@ func (s *shell) runCommand(ctx context.Context, words []string) error {
 		return err
 	}
 	return nil
+}
+
+// namesCluster reports whether a command's arguments choose a cluster. In the commands for ACLs, a bare --cluster is a resource instead.
+func namesCluster(cmd *cobra.Command, args []string) bool {
+	bareMeans := cmd.Flag("cluster").NoOptDefVal
+	if end := slices.Index(args, "--"); end >= 0 {
+		args = args[:end]
+	}
+	return slices.ContainsFunc(args, func(word string) bool {
+		name, hasName := strings.CutPrefix(word, "--cluster=")
+		return hasName && name != bareMeans || word == "--cluster" && bareMeans == ""
+	})
 }
 
 // errAlreadyReported is the failure of a command that has already printed its error.

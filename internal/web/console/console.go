@@ -66,6 +66,8 @@ type Console struct {
 	assets  *assets
 	jobs    jobRunner
 	plans   planStore
+	// several is nil unless the process serves more than one cluster.
+	several *Several
 	// submissions has the results of forms.
 	submissions *submissionStore
 	// filtering has an element for each record that a jq filter is examining.
@@ -77,8 +79,23 @@ type Console struct {
 
 // Register adds the console's routes to a gateway.
 func Register(g *gateway.Gateway, o Options) *Console {
+	c := newConsole(g, o)
+	c.registerPublic()
+	for pattern, serve := range routes() {
+		g.HandlePage(pattern, c.handler(serve), c.showError)
+	}
+	return c
+}
+
+func newConsole(g *gateway.Gateway, o Options) *Console {
 	c := &Console{opts: o, gateway: g, assets: newAssets(), submissions: newSubmissionStore(), filtering: make(chan struct{}, maxFiltering)}
 	c.stopping, c.stop = context.WithCancel(context.Background())
+	return c
+}
+
+// registerPublic adds the routes that need no authentication.
+func (c *Console) registerPublic() {
+	g := c.gateway
 	for _, pattern := range []string{"GET /{$}", "GET /console/{$}"} {
 		g.HandlePublic(pattern, serveRoot)
 	}
@@ -86,14 +103,10 @@ func Register(g *gateway.Gateway, o Options) *Console {
 	g.HandlePublic("GET /console/login", c.showLogin)
 	g.HandlePublic("POST /console/login", c.login)
 	g.HandlePublic("POST /console/logout", c.logout)
-	if o.OIDC != nil {
+	if c.opts.OIDC != nil {
 		g.HandlePublic("GET /console/login/oidc", c.beginOIDC)
 		g.HandlePublic("GET "+oidcCallbackPath, c.finishOIDC)
 	}
-	for pattern, serve := range routes() {
-		g.HandlePage(pattern, c.handler(serve), c.showError)
-	}
-	return c
 }
 
 // serveRoot leads to the console. Clients of Confluent's APIs request the root as a health check, and expect {}.

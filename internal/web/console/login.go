@@ -60,7 +60,7 @@ func (c *Console) logout(w http.ResponseWriter, q *http.Request) {
 // loginURL returns the URL of the login page. After login, that page redirects to the page that the user was on or
 // had requested.
 func loginURL(q *http.Request) string {
-	next := q.URL.RequestURI()
+	next := inCluster(q, q.URL.RequestURI())
 	if isPartial(q) || q.Method != http.MethodGet {
 		next = ""
 		if page, err := url.Parse(q.Referer()); err == nil {

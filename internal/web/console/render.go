@@ -43,6 +43,7 @@ type view struct {
 	Warnings                                []string
 	// IsIncomplete means that Warnings name something that the page lacks. It must then not claim that there is none.
 	IsIncomplete bool
+	console      *Console
 	// request is nil on the login page and on error pages.
 	request *request
 	// permits is [Options.Permits]. The menu needs it also on error pages.
@@ -72,7 +73,7 @@ func (c *Console) newView(q *http.Request, caller *gateway.Caller, title string,
 	return view{
 		Title: title, Cluster: c.clusterName(q, caller), Data: data, URL: &page, Query: query, Static: c.assets.staticPath(), Caller: caller,
 		Writable: !c.opts.ReadOnly, HasDafka: c.opts.Dafka != nil, HasHistory: c.opts.History != nil, HasOIDC: c.opts.OIDC != nil, Done: done,
-		permits: c.opts.Permits,
+		permits: c.opts.Permits, console: c,
 	}
 }
 

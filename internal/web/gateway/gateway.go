@@ -100,7 +100,7 @@ type Gateway struct {
 	clients  clientPool
 	// pageClients are the clients of the callers of HandlePage.
 	pageClients clientPool
-	sessions    sessionStore
+	sessions    *sessionStore
 	// lookups has an element for each running request for a session of another node.
 	lookups chan struct{}
 }
@@ -112,7 +112,7 @@ func New(o Options) *Gateway {
 		o.PageBackend = o.Backend
 	}
 	return &Gateway{
-		opts: o, mux: http.NewServeMux(), lookups: make(chan struct{}, maxLookups),
+		opts: o, mux: http.NewServeMux(), lookups: make(chan struct{}, maxLookups), sessions: new(sessionStore),
 		clients: clientPool{backend: o.Backend}, pageClients: clientPool{backend: o.PageBackend},
 	}
 }

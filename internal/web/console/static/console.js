@@ -221,10 +221,13 @@
   }).observe(dialog, { childList: true });
   dialog.addEventListener("close", () => dialog.open || dialog.replaceChildren());
 
+  /** These close at Escape, and at a click elsewhere. */
+  const menus = /** @type {NodeListOf<HTMLDetailsElement>} */ (document.querySelectorAll("#columns, #cluster-switch"));
+
   document.addEventListener("click", (event) => {
     const target = /** @type {Element} */ (event.target);
     const copyButton = target.closest("[data-copy]");
-    if (columns && !columns.contains(target)) columns.open = false;
+    for (const menu of menus) if (!menu.contains(target)) menu.open = false;
     if (copyButton) {
       copy(copyButton);
     } else if (event.detail > 1 && target.closest("form[method=post] button")) {
@@ -243,11 +246,13 @@
     }
   });
 
-  columns?.addEventListener("keydown", (event) => {
-    if (event.key !== "Escape") return;
-    columns.open = false;
-    columns.querySelector("summary")?.focus();
-  });
+  for (const menu of menus) {
+    menu.addEventListener("keydown", (event) => {
+      if (event.key !== "Escape") return;
+      menu.open = false;
+      menu.querySelector("summary")?.focus();
+    });
+  }
 
   document.addEventListener("keydown", (event) => {
     const search = document.querySelector("input[type=search]");
