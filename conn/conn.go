@@ -25,6 +25,8 @@ var (
 	ErrUnsupported = errors.New("conn: request not supported by the broker")
 	// ErrProtocol means that the broker sent a malformed response.
 	ErrProtocol = errors.New("conn: protocol violated by the broker")
+	// ErrRejected means that [Options.Check] has kept the request from being sent.
+	ErrRejected = errors.New("conn: request not sent")
 )
 
 // Options configure a Conn. The zero value is usable.
@@ -48,8 +50,8 @@ type Options struct {
 	Observe func(Exchange)
 	// Observers are like Observe, but are also notified of connections.
 	Observers []Observer
-	// Check, if set, sees each request of [Conn.Do] and [Conn.Send] first. If it returns an error, the request is not sent and
-	// the call returns that error. It must not change the request.
+	// Check, if set, sees each request of [Conn.Do] and [Conn.Send] first. If it returns an error, the request is not sent, and
+	// the call's error wraps that one and [ErrRejected]. It must not change the request.
 	Check func(wire.Request) error
 	// Versions pins the version of some APIs. Such a request fails if it sets a field that the version lacks.
 	Versions map[wire.Key]int16
@@ -64,7 +66,10 @@ func (o *Options) check(req wire.Request) error {
 	if o.Check == nil {
 		return nil
 	}
-	return o.Check(req)
+	if err := o.Check(req); err != nil {
+		return fmt.Errorf("%w: %w", ErrRejected, err)
+	}
+	return nil
 }
 
 func (o Options) withDefaults() Options {

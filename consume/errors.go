@@ -63,6 +63,8 @@ func remedyFor(err error) remedy.Action {
 		return remedy.Retry
 	case errors.Is(err, conn.ErrAuthentication), errors.Is(err, conn.ErrTLS): // A token callback may recover, and a certificate may be renewed.
 		return remedy.Report
+	case errors.Is(err, conn.ErrRejected):
+		return remedy.Report
 	case errors.Is(err, conn.ErrUnsupported), errors.Is(err, conn.ErrClosed):
 		return remedy.End
 	}

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -24,16 +23,20 @@ import (
 // A read-only entry of the clusters file is enforced on the requests, and not on the commands. This file lists the requests that change
 // nothing, so a new command, API or tunnel is rejected until it is listed.
 
-// ErrReadOnly means that a change was not sent, because the cluster's entry in the clusters file is read-only.
-var ErrReadOnly = errors.New("read-only")
+// ReadOnlyError means that a change was not sent, because the cluster's entry in the clusters file is read-only.
+type ReadOnlyError struct{ entry string }
 
-// CheckWritable returns an [ErrReadOnly] if the cluster's entry is read-only. Connections with [Flags.Conn] and the registries of this
+func (e *ReadOnlyError) Error() string {
+	return fmt.Sprintf("cluster %q is read-only in %s, so nothing was changed", e.entry, clientconfig.ClustersFile())
+}
+
+// CheckWritable returns a [*ReadOnlyError] if the cluster's entry is read-only. Connections with [Flags.Conn] and the registries of this
 // package reject changes themselves, so a command must call it only before a change that takes another way.
 func (f *Flags) CheckWritable() error {
 	if f.Resolved == nil || !f.Resolved.ReadOnly {
 		return nil
 	}
-	return fmt.Errorf("cluster %q is %w in %s", f.entry, ErrReadOnly, clientconfig.ClustersFile())
+	return &ReadOnlyError{f.entry}
 }
 
 func (f *Flags) rejectChanges(request wire.Request) error {

@@ -323,6 +323,9 @@ func (s *shell) send(ctx context.Context, key []byte, value string) error {
 	if s.topic == "" {
 		return misuse.Errorf(`to which topic? Choose one with "use TOPIC"`)
 	}
+	if err := s.flags.CheckWritable(); err != nil { // The producer's error would blame a broker.
+		return err
+	}
 	if s.producer == nil {
 		s.producer = produce.New(s.m, produce.Options{Timeout: s.flags.Timeout, DropCanceled: true})
 	}
