@@ -22,7 +22,7 @@ const connectionTopic = "connection"
 const connectionSummary = "These flags work with every command that connects to a cluster, unless its help gives one of them another meaning."
 
 const connectionDetails = `--cluster takes the brokers and credentials from an entry of ~/.config/barnabas/config.yaml, or of the file that BARNABAS_CLUSTERS
-names. The default applies if no flag or variable names a cluster:
+names. "barnabas context" lists and edits it. The default applies if no flag or variable names a cluster:
 
   default: prod
   clusters:
@@ -30,6 +30,8 @@ names. The default applies if no flag or variable names a cluster:
       brokers: [kafka-1.example.com:9093]
       tls: true
       user: olga
+      password-env: PROD_PASSWORD
+      read-only: true
 `
 
 const connectionExamples = `  barnabas topic list -b kafka-1:9092,kafka-2:9092

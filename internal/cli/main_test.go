@@ -74,7 +74,7 @@ func TestScripts(t *testing.T) {
 // scriptBroker runs a broker until the script is over and returns its address.
 func scriptBroker(env *testscript.Env) string {
 	var flags []string
-	if strings.HasSuffix(env.WorkDir, "script-schema") || strings.Contains(env.WorkDir, "script-copyschemas") {
+	if strings.HasSuffix(env.WorkDir, "script-schema") || strings.HasSuffix(env.WorkDir, "script-readonly") || strings.Contains(env.WorkDir, "script-copyschemas") {
 		flags = []string{"-o", "http.api.enable=true"}
 	}
 	return serveProcess(env.T().(testing.TB), env.Defer, env.WorkDir, flags...)

@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/configcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/consolecmd"
+	"github.com/barnabas-log/barnabas/internal/cli/contextcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/dafkacmd"
 	"github.com/barnabas-log/barnabas/internal/cli/doctorcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/groupcmd"
@@ -91,6 +92,9 @@ func Execute(ctx context.Context, args []string, s Streams) int {
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):
 		return exitInterrupted
 	}
+	if rejection, ok := errors.AsType[*connect.ReadOnlyError](err); ok { // The layers above the connection would blame a broker.
+		err = rejection
+	}
 	message := output.Styled(s.Err, output.Red, "barnabas:") + " " + strings.TrimPrefix(cmdline.HideSecrets(output.FormatError(err), args), "conn: ")
 	fmt.Fprintln(s.Err, sdnotify.MarkAsError(s.Err, message))
 	connect.PrintAdvice(s.Err, err)
@@ -155,7 +159,7 @@ func addCommands(root *cobra.Command) {
 	section("Security", securitycmd.NewUser(), securitycmd.NewACL(), configcmd.NewQuota())
 	section("Diagnostic", doctorcmd.New(), topcmd.New(), historycmd.New(), usagecmd.New(), consolecmd.New(), txncmd.New(), logcmd.New(), benchcmd.New())
 	section("Development", servecmd.NewDev(), schemacmd.New(), shellcmd.New(NewRoot), topiccmd.NewMeta(), topiccmd.NewOffset(), groupcmd.NewCoord())
-	section("Other", servecmd.NewFormat(), chaincmd.New(), dafkacmd.New(), groupcmd.NewRollback(), newVersionCmd())
+	section("Other", contextcmd.New(), servecmd.NewFormat(), chaincmd.New(), dafkacmd.New(), groupcmd.NewRollback(), newVersionCmd())
 	root.SetCompletionCommandGroupID("Other")
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 	"github.com/barnabas-log/barnabas/internal/lib/inputfile"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/yamllimit"
 )
 
@@ -53,6 +54,17 @@ func ReadClusters(file string) (*Clusters, error) {
 	if text, err = bom.Text(text); err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
+	n, err := parseClusters(file, text)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range n.Clusters {
+		l.resolvePaths(func(path string) string { return filepath.Join(filepath.Dir(file), path) })
+	}
+	return n, nil
+}
+
+func parseClusters(file string, text []byte) (*Clusters, error) {
 	n := new(Clusters)
 	if err := yamllimit.Decode(text, n); err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%s: %s", file, quotedYAML.ReplaceAllString(err.Error(), "(value not shown)"))
@@ -61,7 +73,6 @@ func ReadClusters(file string) (*Clusters, error) {
 		if l == nil {
 			return nil, fmt.Errorf("%s: cluster %s has no brokers", file, name)
 		}
-		l.resolvePaths(func(path string) string { return filepath.Join(filepath.Dir(file), path) })
 	}
 	return n, nil
 }
@@ -82,7 +93,7 @@ func (n *Clusters) Lookup(name, file string) (*Settings, error) {
 		if len(n.Clusters) == 0 {
 			return nil, misuse.Errorf("%s has no cluster %q, and defines no clusters", file, name)
 		}
-		known := strings.Join(slices.Sorted(maps.Keys(n.Clusters)), ", ")
+		known := phrase.Printable(strings.Join(slices.Sorted(maps.Keys(n.Clusters)), ", "))
 		return nil, misuse.Errorf("%s has no cluster %q, only %s", file, name, known)
 	}
 	if err := l.checkPasswordSource(); err != nil {

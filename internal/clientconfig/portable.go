@@ -60,7 +60,7 @@ var errTokenFile = errors.New("brokers cannot renew a token or an assertion from
 // are meant for another cluster.
 func (s *Settings) Portable() (_ *Portable, err error) {
 	p := &Portable{ClientID: s.ClientID}
-	if s.usesTLS() {
+	if s.UsesTLS() {
 		if p.TLS, err = s.portableTLS(); err != nil {
 			return nil, err
 		}

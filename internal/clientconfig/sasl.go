@@ -22,22 +22,30 @@ var ErrNoPassword = errors.New("no password: set BARNABAS_PASSWORD, or add it to
 
 const wantMechanism = "want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"
 
+// CheckMechanism returns an error if the SASL mechanism is not supported.
+func (s *Settings) CheckMechanism() error {
+	switch strings.ToUpper(s.SASL) {
+	case "", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER":
+		return nil
+	case "GSSAPI":
+		return misuse.Errorf("Kerberos (GSSAPI, Kafka's default) is not supported yet: %s", wantMechanism)
+	}
+	return misuse.Errorf("SASL mechanism %s: %s", quoteWord(s.SASL), wantMechanism)
+}
+
 func (s *Settings) mechanism(prompt func(user string) (string, error)) (sasl.Mechanism, error) {
 	name := strings.ToUpper(s.SASL)
 	if name == "" && s.Token != "" {
 		name = "OAUTHBEARER"
 	}
-	switch name { // Validate the mechanism before prompting for a password.
-	case "OAUTHBEARER":
+	if err := s.CheckMechanism(); err != nil { // This comes before the prompt for a password.
+		return nil, err
+	}
+	if name == "OAUTHBEARER" {
 		if s.MSK != nil && s.Token == "" && s.getenv("BARNABAS_TOKEN") == "" {
 			return s.mskMechanism()
 		}
 		return s.oauthMechanism()
-	case "", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":
-	case "GSSAPI":
-		return nil, misuse.Errorf("Kerberos (GSSAPI, Kafka's default) is not supported yet: %s", wantMechanism)
-	default:
-		return nil, misuse.Errorf("SASL mechanism %s: %s", quoteWord(s.SASL), wantMechanism)
 	}
 	if s.User == "" {
 		if err := s.useJAASFile(); err != nil {
@@ -93,10 +101,27 @@ func passwordFromVariable(name string) (string, error) {
 	if password := os.Getenv(name); password != "" {
 		return password, nil
 	}
+	return "", fmt.Errorf("password-env: %s is not set, or is empty", describeVariable(name))
+}
+
+func describeVariable(name string) string {
 	if !usualVariable.MatchString(name) {
-		name = "that it names"
+		name = "(name not shown)"
 	}
-	return "", fmt.Errorf("password-env: the environment variable %s is not set, or is empty", name)
+	return "the environment variable " + name
+}
+
+// SecretSource says where an entry of the clusters file has its password or token, or is "" if it has none.
+func (s *Settings) SecretSource() string {
+	switch {
+	case s.Password != "" || s.Token != "":
+		return "the clusters file"
+	case s.PasswordVariable != "":
+		return describeVariable(s.PasswordVariable)
+	case s.PasswordFile != "":
+		return "the file " + s.PasswordFile
+	}
+	return ""
 }
 
 func passwordFromFile(path string) (string, error) {

@@ -85,7 +85,7 @@ func (s *Settings) Over(base *Settings) *Settings {
 // Apply sets the TLS and SASL options of o. prompt asks for the password, and is nil if prompting is impossible.
 func (s *Settings) Apply(o *conn.Options, prompt func(user string) (string, error)) (err error) {
 	o.ClientID = s.ClientID
-	if s.usesTLS() {
+	if s.UsesTLS() {
 		if o.TLS, err = s.tlsConfig(); err != nil {
 			return err
 		}
@@ -96,7 +96,8 @@ func (s *Settings) Apply(o *conn.Options, prompt func(user string) (string, erro
 	return err
 }
 
-func (s *Settings) usesTLS() bool { return s.TLS || s.CA != "" || s.Cert != "" || s.Key != "" }
+// UsesTLS reports whether connections to the brokers are encrypted.
+func (s *Settings) UsesTLS() bool { return s.TLS || s.CA != "" || s.Cert != "" || s.Key != "" }
 
 func (s *Settings) usesSASL() bool { return s.User != "" || s.Token != "" || s.SASL != "" }
 

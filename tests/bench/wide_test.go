@@ -39,6 +39,7 @@ var untimedCommands = []untimed{
 	{"It serves until it is stopped. The rows of APIs, pages and test clusters measure what it does.", []string{
 		"serve", "console", "dev cluster", "dev test", "shell",
 	}},
+	{"It only reads or edits the clusters file.", []string{"context add", "context list", "context show", "context use"}},
 	{"-mirror measures mirrors.", []string{
 		"mirror create", "mirror delete", "mirror failover", "mirror pause", "mirror promote", "mirror prune", "mirror resume", "mirror status",
 		"mirror update", "mirror verify",

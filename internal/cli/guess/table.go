@@ -14,7 +14,7 @@ func OnlyReads(cmd *cobra.Command) bool { return slices.Contains(readingCommands
 func readingCommands() []string {
 	return []string{
 		"acl list", "acl suggest", "acl test", "chain describe", "chain list", "cluster health", "cluster status", "cluster voters",
-		"config describe", "coord", "export", "group describe", "group lag", "group list", "group members", "history",
+		"config describe", "context list", "context show", "coord", "export", "group describe", "group lag", "group list", "group members", "history",
 		"log dump", "log verify", "meta", "mirror status", "node ready", "node status", "offset", "quota list",
 		"schema check", "schema get", "schema list", "tail", "top", "topic describe", "topic list",
 		"txn describe", "txn find-hanging", "txn list",
@@ -67,6 +67,7 @@ func nouns() []noun {
 		{"schema", []string{"schema|schemas|subject|subjects", "registry schema|subject"}},
 		{"mirror", []string{"mirror|mirrors|shadow"}},
 		{"chain", []string{"chain|chains"}},
+		{"context", []string{"context|contexts|profile|profiles"}},
 	}
 }
 
@@ -101,10 +102,7 @@ type idiom struct {
 }
 
 func idioms() []idiom {
-	const (
-		nameClusters = `clusters are named in a file and chosen with --cluster; see "barnabas help connection"`
-		sayWhat      = `say what to show, as in "barnabas topic list", "barnabas group list" or "barnabas node status"`
-	)
+	const sayWhat = `say what to show, as in "barnabas topic list", "barnabas group list" or "barnabas node status"`
 	return []idiom{
 		{words: createWords + "|" + alterWords + "|" + deleteWords, advice: `the resource comes first, as in "barnabas topic create"`},
 		{words: "status|info", command: "cluster status", takesNoArguments: true},
@@ -120,8 +118,13 @@ func idioms() []idiom {
 		{words: "cluster config " + readWords, command: "config describe broker"},
 		{words: "cluster config " + alterWords, command: "config set broker --default"},
 		{words: "config " + readWords, command: "config describe", alone: "config describe broker"},
-		{words: "config add-cluster|select-cluster|use-cluster|get-clusters|use-context|get-contexts|current-context", advice: nameClusters},
-		{words: "profile|context", advice: nameClusters},
+		{words: "config get-clusters|get-contexts", command: "context list"},
+		{words: "config current-context", command: "context show"},
+		{words: "config add-cluster", command: "context add"},
+		{words: "config select-cluster|use-cluster|use-context", command: "context use"},
+		{words: "profile print", command: "context show"},
+		{words: "context|profile " + describeWords, command: "context show"},
+		{words: "context|profile edit|set|" + deleteWords, advice: `edit the clusters file, whose path "barnabas context show NAME" prints`},
 
 		{words: nodeWords + " start|run", command: "serve"},
 		{words: "redpanda start", command: "serve"},

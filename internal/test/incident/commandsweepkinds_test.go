@@ -31,6 +31,8 @@ func unsweptCommands() map[string][]string {
 			// These work on data directories or on remote storage.
 			"cluster key", "cluster reclaim", "cluster recover", "cluster restore",
 			"log compact", "log dump", "log reindex", "log repair", "log verify",
+			// These work on the clusters file.
+			"context add", "context list", "context show", "context use",
 			// This asks one node over HTTP.
 			"node ready",
 			// These speak Dafka's protocol.
@@ -44,7 +46,7 @@ func unsweptCommands() map[string][]string {
 		},
 		kindServer: {"console", "dafka store", "dafka tower", "dev cluster", "dev test", "serve", "shell"},
 		kindFamily: {
-			"acl", "bench", "chain", "cluster", "config", "dafka", "dev", "dev fault", "group", "log", "mirror", "node", "partition",
+			"acl", "bench", "chain", "cluster", "config", "context", "dafka", "dev", "dev fault", "group", "log", "mirror", "node", "partition",
 			"quota", "schema", "topic", "txn", "user",
 		},
 		kindMirror: {"mirror create", "mirror promote", "mirror update", "mirror verify"},
