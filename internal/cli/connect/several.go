@@ -36,7 +36,8 @@ func (f *Flags) AddForSeveral(cmd *cobra.Command) {
 type clusterList struct{ *Flags }
 
 func (l *clusterList) Set(name string) error {
-	if l.cluster = name; !slices.Contains(l.named, name) {
+	l.cluster = name
+	if !slices.Contains(l.named, name) {
 		l.named = append(l.named, name)
 	}
 	return nil

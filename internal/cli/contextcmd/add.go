@@ -43,7 +43,7 @@ has it, or let each command ask for it.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringSliceVarP(&entry.Brokers, "brokers", "b", nil, "bootstrap brokers, host:port or srv:NAME")
+	flags.StringSliceVarP(&entry.Brokers, "brokers", "b", nil, "the cluster's bootstrap brokers, as host:port or srv:NAME")
 	flags.BoolVar(&entry.TLS, "tls", false, "encrypt connections")
 	flags.StringVar(&entry.CA, "ca", "", "PEM `file` with trusted CA certificates (default: the system's)")
 	flags.StringVar(&entry.Cert, "cert", "", "PEM `file` with the client certificate")

@@ -234,6 +234,9 @@ func (r *request) confirmChange(c confirmation, change consequences.Change, acti
 		return r.confirm(c, action)
 	}
 	live := consequences.Cluster{Admin: r.reader()}
+	if r.several != nil {
+		live.Name = r.opts.ClusterName()
+	}
 	c.Effects = append(c.Effects, sentences(live.Assess(r.ctx, change).All())...)
 	if len(c.Effects) == 0 {
 		return action()
