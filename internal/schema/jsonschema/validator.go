@@ -2,7 +2,6 @@ package jsonschema
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -72,7 +71,7 @@ func (s *Schema) validate(value jsonscan.Value, text []byte) error {
 	case v.steps < 0:
 		return fmt.Errorf("validation needs more than the %d steps allowed for %d bytes: simplify the schema's allOf, anyOf, oneOf or patterns", budget, len(text))
 	case failure != nil:
-		return errors.New(failure.Error()) // A violation refers to the document, which the next call reuses.
+		return &fieldError{failure.Error(), failure.field()} // A violation refers to the document, which the next call reuses.
 	}
 	return nil
 }
