@@ -24,6 +24,8 @@ type Encoder struct {
 	Partitions     int
 	// NewTimestamps ignores the timestamps of the lines.
 	NewTimestamps bool
+	// Open returns the records of a file in another format. warn gets doubts about the current line. If it is nil, [NewReader] applies.
+	Open func(in io.Reader, warn func(string)) Lines
 	// Complete may change each line of a file before it is encoded. It may be nil.
 	Complete func(*Line)
 	// Warn gets doubts about a file, with their lines. It may be nil.
@@ -33,6 +35,16 @@ type Encoder struct {
 
 	// Oldest is the oldest timestamp that a line has given to a record, or zero.
 	Oldest time.Time
+}
+
+// Lines are the records of a file.
+type Lines interface {
+	// Next returns the next record, which is valid until the next call. It returns io.EOF at the end. Other errors name the line.
+	Next() (*Line, error)
+	// LineNumber returns the line on which the last record begins, counted from 1.
+	LineNumber() int
+	// AtLine adds the place of the last record to an error.
+	AtLine(error) error
 }
 
 // Restorer looks after the schemas, the partitions and the timestamps of a saved file. Any error ends the restore.
@@ -73,7 +85,7 @@ func Partitioner(r *cluster.Record, partitions int) int {
 // as it is, and the others name their line.
 func (e *Encoder) Each(ctx context.Context, in io.Reader, visit func(r *cluster.Record, line int) error) error {
 	var r cluster.Record
-	lines, hasNotedAborted := NewReader(in), false
+	lines, hasNotedAborted := e.open(in), false
 	e.warnAtLine(lines.LineNumber)
 	for {
 		l, err := lines.Next()
@@ -95,7 +107,7 @@ func (e *Encoder) Each(ctx context.Context, in io.Reader, visit func(r *cluster.
 			hasNotedAborted = true
 			e.View.Warn("the records of aborted transactions are left out")
 		}
-		if !l.isToBeWritten() {
+		if !l.IsToBeWritten() {
 			continue
 		}
 		if e.Complete != nil {
@@ -108,6 +120,13 @@ func (e *Encoder) Each(ctx context.Context, in io.Reader, visit func(r *cluster.
 			return err
 		}
 	}
+}
+
+func (e *Encoder) open(in io.Reader) Lines {
+	if e.Open == nil {
+		return NewReader(in)
+	}
+	return e.Open(in, func(warning string) { e.View.Warn(warning) })
 }
 
 // Rehearse is like [Encoder.Each], for a pass that writes nothing. The next pass does not repeat its warnings.

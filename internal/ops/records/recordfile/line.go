@@ -43,7 +43,8 @@ type Line struct {
 	IsDefinition bool
 }
 
-func (l *Line) isToBeWritten() bool { return l.Warning == "" && !l.IsDefinition && !l.Aborted }
+// IsToBeWritten reports whether the line is a record that a restore writes.
+func (l *Line) IsToBeWritten() bool { return l.Warning == "" && !l.IsDefinition && !l.Aborted }
 
 // SetPartitionCount adds what a restore needs to place the key, which is given as it is stored.
 func (l *Line) SetPartitionCount(count int32, key []byte) {

@@ -340,6 +340,16 @@ func (p *parser) timestamp() {
 	p.line.Timestamp, p.line.HasTimestamp = millis, true
 }
 
+// ParseHeaders reads the JSON of a line's field "headers".
+func ParseHeaders(text []byte) ([]record.Header, error) {
+	p := parser{scanner: scanner{text: text, document: new(jsonscan.Document)}}
+	if err := p.document.Check(text); err != nil {
+		return nil, err
+	}
+	p.headerList()
+	return p.headers, p.err
+}
+
 // headerList reads a list of objects, kcat's list in which names and values alternate, or an object. In an object, a list gives a
 // name several values.
 func (p *parser) headerList() {

@@ -86,7 +86,7 @@ func (s *Survey) add(l *Line, number int) {
 			s.savedPartitions = max(s.savedPartitions, d.Topic.Partitions)
 		}
 	}
-	if !l.isToBeWritten() {
+	if !l.IsToBeWritten() {
 		return
 	}
 	s.savedPartitions = max(s.savedPartitions, l.PartitionCount)
