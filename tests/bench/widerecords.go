@@ -63,6 +63,7 @@ func recordFeatures() []feature {
 		recordCommandRow("log verify", "of a topic", onLog("barnabas log verify"), shellPeer("cksum", onLogFiles("cksum")), 5),
 		recordCommandRow("log dump", "of a topic", onLog("barnabas log dump"), shellPeer("cksum", onLogFiles("cksum")), 5),
 	}
+	rows = append(rows, tableFeatures()...)
 	for _, f := range schemaFormats {
 		for _, shape := range []field{orderShape(), changeShape()} {
 			name := f.name + " " + shape.name + "s"

@@ -34,6 +34,7 @@ type consumeFlags struct {
 	startByDefault bool // Without a start position, read from the beginning and follow.
 	isTail         bool
 	format         string
+	columns        columnFlags
 	withSchemas    bool
 	group          string
 	share          shareFlags
@@ -79,6 +80,10 @@ s@TIME and e@TIME work too.
 their sizes, %h headers, %T or %d timestamp in milliseconds, %e leader epoch. {hex} or {base64} after a field encodes it. A format
 that ends with a field is followed by a newline, unless it contains one.
 
+--format csv prints a table with a header. --columns chooses fields of the value, such as customer.name, paths such as .key.id or
+.headers.source, and .key, .value, .headers, .topic, .partition, .offset or .timestamp. Without it, a row has the whole record. Cells
+have the values of --readable. Null is an empty cell, and empty text is "". The command fails if the table lacks a record.
+
 With --group, it joins the consumer group, resumes from the committed offsets, and commits its progress. The start position
 applies only to partitions without a committed offset. It waits while all partitions are assigned to other members.
 
@@ -122,6 +127,7 @@ schema also has its definition, from which "barnabas produce --restore" register
   barnabas consume letters --from-beginning --json | jq .value
   barnabas consume letters -e --json --encoding auto | jq .value.created_at
   barnabas consume letters --from-beginning --filter '.headers.from == "Klamm" and .value.pages > 3'
+  barnabas consume letters --from-beginning --format csv --columns .timestamp,.key,.headers.from
   barnabas consume letters --count --filter '.key == "Olga"'
   barnabas consume letters --time-field created_at --start 2026-11-21 --end 2026-11-22 --count`,
 	}, f.run)
@@ -154,7 +160,8 @@ func (f *consumeFlags) add(cmd *cobra.Command, number int, numberHelp string) {
 	flags := cmd.Flags()
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "read only the partition with this `number`; may be repeated")
 	flags.IntVarP(&f.number, "number", "n", number, numberHelp)
-	flags.StringVar(&f.format, "format", "", "layout of one record, such as '%k %v', or a Go template with .Topic .Partition .Offset .Timestamp .Time .Key .Value .Headers .Aborted")
+	flags.StringVar(&f.format, "format", "", "layout of one record, such as '%k %v', or a Go template with .Topic .Partition .Offset .Timestamp .Time .Key .Value .Headers .Aborted, or csv")
+	f.columns.add(flags)
 	cmdline.CompleteFlag(cmd, "partition", f.CompletePartitions)
 	f.level.add(cmd)
 	f.AddRegistryFlag(cmd)
@@ -207,6 +214,9 @@ func (f *consumeFlags) run(cmd *cobra.Command, args []string) error {
 	joinsGroup := f.group != "" || f.share.enabled
 	if f.count && (joinsGroup || f.follow) {
 		return misuse.Errorf("--count excludes --group, --share and --follow: it counts up to the current end of the log, and commits nothing")
+	}
+	if f.count && f.format == csvFormat {
+		return misuse.Errorf("--count excludes --format csv")
 	}
 	if err := f.checkShare(cmd); err != nil {
 		return err

@@ -72,6 +72,11 @@ func (r *assignedReader) report() error {
 			r.flags.idleTimeout)
 	}
 
+	if r.table != nil && r.isIdle && r.ends != nil {
+		return fmt.Errorf("the table is incomplete: no record arrived for %v before the end of the log; raise or omit --idle-timeout",
+			r.flags.idleTimeout)
+	}
+
 	r.flags.timeField.report(r.session)
 	if !r.flags.count || r.flags.filter.failure() != nil {
 		return nil

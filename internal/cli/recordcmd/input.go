@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordfile"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
+	"github.com/barnabas-log/barnabas/internal/ops/records/table"
 	"github.com/barnabas-log/barnabas/record"
 )
 
@@ -34,10 +35,12 @@ type input struct {
 	notes   io.Writer
 	headers []record.Header
 	records recordfile.Encoder
-	// split, parse and plain apply to all formats but jsonFormat.
+	// split, parse and plain apply to all formats but jsonFormat and csvFormat.
 	split bufio.SplitFunc
 	parse func(text []byte, l *recordfile.Line) error
 	plain recordEncoder
+	// keyFields is nil unless --key-field applies to JSON.
+	keyFields *table.KeyFields
 }
 
 func (f *produceFlags) newInput(topic string, v *view, notes io.Writer) (in *input, err error) {
@@ -49,15 +52,23 @@ func (f *produceFlags) newInput(topic string, v *view, notes io.Writer) (in *inp
 	if in.headers, err = parseHeaderFlags(f.headers); err != nil {
 		return nil, err
 	}
+	if names := f.table.KeyColumns; len(names) > 0 && f.format != csvFormat {
+		if in.keyFields, err = table.ParseKeyFields(names); err != nil {
+			return nil, misuse.Errorf("--key-field: %w", err)
+		}
+	}
 	hasPartitions := f.format == jsonFormat
 	switch separator := []byte(unescape(f.separator)); {
 	case f.format != "" && f.separator != "":
 		return nil, misuse.Errorf("--format and --key-separator exclude each other")
-	case f.format == jsonFormat:
+	case f.readsRecords():
 	case f.format != "":
 		format, err := parseLineFormat(f.format)
 		if err != nil {
 			return nil, misuse.Errorf("--format %q: %w", f.format, err)
+		}
+		if in.keyFields != nil && format.has('k') {
+			return nil, misuse.Errorf("--key-field excludes a format with a key")
 		}
 		in.split, in.parse, hasPartitions = format.splitter(), format.read, format.has('p')
 	default:
@@ -86,11 +97,19 @@ func (f *produceFlags) newInput(topic string, v *view, notes io.Writer) (in *inp
 // writeTo produces the records of a stream, until the writer fails.
 func (in *input) writeTo(ctx context.Context, w *stream.Writer, from io.Reader) error {
 	if in.parse != nil {
-		return in.writeLines(w, from)
+		return ignoreWriterFailure(in.eachLine(from, func(r *cluster.Record, line int) error {
+			if !w.WriteLine(r, line) {
+				return errWriterFailed
+			}
+			return nil
+		}))
 	}
 	h := newHandoff(from, w)
 	defer h.close()
-	err := in.records.Each(ctx, h, h.add)
+	return ignoreWriterFailure(in.records.Each(ctx, h, h.add))
+}
+
+func ignoreWriterFailure(err error) error {
 	if err == errWriterFailed {
 		return nil
 	}
@@ -112,20 +131,28 @@ func (in *input) complete(l *recordfile.Line) {
 	}
 }
 
-func (in *input) writeLines(w *stream.Writer, from io.Reader) error {
+// eachLine is like [recordfile.Encoder.Each] for plain lines.
+func (in *input) eachLine(from io.Reader, visit func(r *cluster.Record, line int) error) error {
 	s := cmdline.NewScanner(bom.NewReader(from), in.split)
 	var (
 		l recordfile.Line
 		r cluster.Record
 		// blankErr is about a blank line that is no valid record. It is a mistake only if a record follows.
 		blankErr error
+		watch    table.Watch
 	)
-	mayWarn := in.flags.format == "" && in.flags.values.encoding == recordview.None
+	isBare := in.flags.readsBareLines()
+	mayWarn := isBare
 	for n := 1; s.Scan(); n++ {
 		if mayWarn && n <= linesToRecognize && recordfile.LooksLikeRecord(s.Bytes()) {
 			mayWarn = false
 			fmt.Fprintf(in.notes, "barnabas: warning: line %d looks like a saved record, but is written as a value: "+
 				"use --format json to restore records, or --format %%v to keep the lines as they are\n", n)
+		}
+		if isBare {
+			if err := in.watchForTable(&watch, s.Bytes(), n); err != nil {
+				return err
+			}
 		}
 		if blankErr != nil {
 			if !isBlank(s.Bytes()) {
@@ -141,8 +168,8 @@ func (in *input) writeLines(w *stream.Writer, from io.Reader) error {
 			blankErr = err
 			continue
 		}
-		if !w.WriteLine(&r, n) {
-			return nil
+		if err := visit(&r, n); err != nil {
+			return err
 		}
 	}
 	if errors.Is(s.Err(), bufio.ErrTooLong) {
@@ -157,6 +184,13 @@ func (in *input) readLine(text []byte, l *recordfile.Line, r *cluster.Record) er
 	*l = recordfile.Line{Partition: recordfile.NoPartition}
 	if err := in.parse(text, l); err != nil {
 		return err
+	}
+	if in.keyFields != nil {
+		key, err := in.keyFields.KeyOf(l.Value.Data)
+		if err != nil {
+			return err
+		}
+		l.Key = key
 	}
 	in.complete(l)
 	r.Key, r.Value, r.Headers = l.Key.Data, l.Value.Data, l.Headers

@@ -68,7 +68,7 @@ func parseLineFormat(s string) (lineFormat, error) {
 		text = &f.fields[len(f.fields)-1].until
 	}
 	if len(f.fields) == 0 {
-		return f, errors.New("the format has no field: want at least one, such as %v, or json")
+		return f, errors.New("the format has no field: want at least one, such as %v, or json or csv")
 	}
 	f.hasNewline = isTemplate || len(*text) == 0
 	if !isTemplate && bytes.HasSuffix(*text, []byte("\n")) {

@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
+	"github.com/barnabas-log/barnabas/internal/ops/records/table"
 	"github.com/barnabas-log/barnabas/internal/ops/records/transfer"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/record"
@@ -49,6 +50,9 @@ type produceFlags struct {
 	keepPartitions, newTimestamps bool
 	restore                       bool
 	partitioner                   transfer.Partitioner
+	// table has the key fields for all formats.
+	table  table.Options
+	dryRun bool
 }
 
 // NewProduce returns the produce command.
@@ -68,6 +72,10 @@ key from a compacted topic.
 --format json reads whole records, as "barnabas consume --json", the console's export, kcat -J and rpk print them. A line that you
 write yourself needs only "value", which is text or JSON, and may have "key", "headers", "timestamp" and "partition".
 
+--format csv makes a record of each row of a table, whose first row names the fields. The topic's schema gives the types. Without a
+schema, each cell is text unless --column-type says otherwise. An empty cell is null, and "" is empty text. --key-field takes the key
+from a column, or from a field of JSON lines. --dry-run checks all input in any format, and writes nothing.
+
 Saved records are written as "barnabas copy" would write them: with their own schemas, and each key in the partition where its
 producers will write it. If that is not possible, or the topic would delete a record as too old, the command stops and says what
 would let it go on. It checks a file before it writes any record. --restore registers the schemas that the file has.
@@ -85,6 +93,7 @@ after a broken connection is stored once.`,
   barnabas produce letters --key-separator : <<< 'Olga:where is the castle?'
   barnabas produce letters --format '%k %h %v' <<< 'Olga from=village where is the castle?'
   barnabas produce letters --format json <<< '{"key": "Olga", "value": {"to": "K."}, "headers": {"from": "village"}}'
+  barnabas produce letters --format csv --key-field from --column-type pages=integer <<< $'from,pages\nOlga,3'
   echo Olga: | barnabas produce letters --key-separator : --tombstone
   echo '{"to":"K."}' | barnabas produce letters --registry http://127.0.0.1:8081
   barnabas produce letters --file access.log --compression zstd --header source=access.log`,
@@ -96,9 +105,12 @@ after a broken connection is stored once.`,
 		return nil
 	})
 	flags.StringVarP(&f.separator, "key-separator", "K", "", "separator between key and value in a line; without it records have no key")
-	flags.StringVarP(&f.format, "format", "f", "", "layout of an input line, such as '%k %v %h', or json for whole records")
+	flags.StringVarP(&f.format, "format", "f", "", "layout of an input line, such as '%k %v %h', json for whole records, or csv for a table")
+	f.addTableFlags(cmd)
+	flags.BoolVar(&f.dryRun, "dry-run", false, "check all input, and write nothing")
 	flags.BoolVar(&f.keepPartitions, "keep-partitions", false, "write each record to the partition that the input names")
 	flags.BoolVar(&f.restore, "restore", false, "register the schemas of the saved records in the target's registry")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "restore")
 	addPartitionerFlag(cmd, &f.partitioner, "all keys")
 	cmd.MarkFlagsMutuallyExclusive("partitioner", "keep-partitions")
 	flags.BoolVar(&f.newTimestamps, "new-timestamps", false, "give records the current time instead of the one in the input")
@@ -151,6 +163,9 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 	if cmd.Flags().Changed("partitioner") && f.partition >= 0 {
 		return misuse.Errorf("--partitioner excludes --partition")
 	}
+	if err := f.checkTableFlags(cmd.Flags()); err != nil {
+		return err
+	}
 	o, err := f.options()
 	if err != nil {
 		return err
@@ -159,7 +174,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 	m := f.Open()
 	defer m.Close()
 	resolve := choices.forPlainLines
-	if f.format == jsonFormat {
+	if f.readsRecords() {
 		resolve = choices.forRecordLines
 	}
 	view, err := newView(cmd.Context(), &f.Flags, &f.viewFlags, resolve, m, cmd.ErrOrStderr())
@@ -182,7 +197,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 	// Query an explicitly configured registry before creating the topic, so that a missing subject leaves no topic
 	// behind. The built-in registry is queried later, because it needs a broker.
 	encoder := sync.OnceValues(func() (recordEncoder, error) {
-		if f.format == jsonFormat { // Each line says how it is encoded.
+		if f.readsRecords() { // Each line says how it is encoded.
 			return recordEncoder{}, nil
 		}
 		value, err := view.newEncoder(topic, recordview.Value)
@@ -204,9 +219,29 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 	if err := f.checkConnection(cmd.Context(), m); err != nil { // The preview may wait for the input.
 		return err
 	}
+	if err := input.useSchemas(cmd.Context()); err != nil {
+		return err
+	}
 	preview, in := input.preview(in)
 	if err := preview.survey.Err; err != nil { // The topic would be created without the partition count that later lines have.
 		return fmt.Errorf("0 records written before the error: %w", err)
+	}
+	if f.dryRun {
+		if input.plain, err = encoder(); err != nil {
+			return err
+		}
+		view.warnIfOutOfReach(cmd.ErrOrStderr(), m)
+		check, err := input.check(cmd.Context(), m, preview.survey, in, o.Codec)
+		if err != nil {
+			return err
+		}
+		return f.reportDryRun(cmd, topic, check)
+	}
+	if f.format == csvFormat && preview.whole != nil { // A table needs no topic for its check, so a bad one leaves none behind.
+		if _, err := input.check(cmd.Context(), m, preview.survey, preview.whole, o.Codec); err != nil {
+			return fmt.Errorf("0 records written before the error: %w", err)
+		}
+		preview.whole = nil
 	}
 	t, isNew, err := f.awaitTopic(cmd.Context(), m, topic, input.partitionsOfNewTopic(preview))
 	if err != nil {
@@ -235,6 +270,9 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 	return f.report(cmd, topic, w)
 }
 
+// readsRecords reports whether the input is parsed into records that the view encodes, and not split into plain lines.
+func (f *produceFlags) readsRecords() bool { return f.format == jsonFormat || f.format == csvFormat }
+
 func isPlainFile(in io.Reader) bool {
 	file, _ := in.(*os.File)
 	info, err := file.Stat()
@@ -262,7 +300,7 @@ func (f *produceFlags) checkConnection(ctx context.Context, m *cluster.Map) erro
 func (f *produceFlags) awaitTopic(ctx context.Context, m *cluster.Map, name string, minPartitions int32) (t cluster.Topic, isNew bool, err error) {
 	ctx, cancel := f.WithTimeout(ctx)
 	defer cancel()
-	if f.format == jsonFormat {
+	if f.readsRecords() {
 		_, err = admin.New(m).Once().Metadata(ctx, name)
 		isNew = errors.Is(err, wire.UnknownTopicOrPartition)
 	}

@@ -31,28 +31,36 @@ type preview struct {
 	whole io.Reader
 }
 
-// preview looks through input in the record format, and returns the reader that replaces from.
+// preview looks through the input, and returns the reader that replaces from.
 func (in *input) preview(from io.Reader) (preview, io.Reader) {
 	if in.parse != nil {
-		return preview{survey: new(recordfile.Survey)}, from
+		return preview{survey: &recordfile.Survey{Err: in.rejectTable(from)}}, from
 	}
 	if isPlainFile(from) {
 		file := from.(*os.File)
 		start, _ := file.Seek(0, io.SeekCurrent)
-		p := preview{survey: recordfile.NewSurvey(io.NewSectionReader(file, start, math.MaxInt64))}
-		if view := in.records.View; p.survey.NeedsRehearsal || !view.Keys.IsDefault() || !view.Values.IsDefault() {
+		p := preview{survey: in.survey(io.NewSectionReader(file, start, math.MaxInt64))}
+		if view := in.records.View; p.survey.NeedsRehearsal || in.keyFields != nil || !view.Keys.IsDefault() || !view.Values.IsDefault() {
 			p.whole = io.NewSectionReader(file, start, math.MaxInt64)
 		}
 		return p, from
 	}
 	head, rest := lookAhead(from)
-	p := preview{survey: recordfile.NewSurvey(bytes.NewReader(head))}
+	p := preview{survey: in.survey(bytes.NewReader(head))}
 	if rest == nil {
 		p.whole = bytes.NewReader(head)
 		return p, bytes.NewReader(head)
 	}
 	p.survey.Err = nil // The head may end within a record. The pass that writes reports a line that is really malformed.
 	return p, io.MultiReader(bytes.NewReader(head), rest)
+}
+
+// survey does not read a table, which names neither schemas nor a partition count.
+func (in *input) survey(file io.Reader) *recordfile.Survey {
+	if in.flags.format == csvFormat {
+		return &recordfile.Survey{NeedsRehearsal: true}
+	}
+	return recordfile.NewSurvey(file)
 }
 
 // lookAhead reads the start of a pipe. rest is nil if that is all.

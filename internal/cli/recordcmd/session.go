@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/records/browse"
+	"github.com/barnabas-log/barnabas/internal/ops/records/table"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -36,6 +37,7 @@ type session struct {
 	out       *bufio.Writer
 	notes     io.Writer // for messages other than records and errors
 	print     printer
+	table     *table.Writer // It is nil unless the format is csvFormat.
 	escape    output.Escaper
 	view      *view
 	selection selection
@@ -85,6 +87,9 @@ func (f *consumeFlags) openSession(cmd *cobra.Command, topics []string) (*sessio
 	if f.number < 0 {
 		return nil, misuse.Errorf("-n %d: want 0 or more", f.number)
 	}
+	if err := requireCSV(cmd.Flags(), f.format, "columns", "no-formula-escape"); err != nil {
+		return nil, err
+	}
 	d := &session{flags: f, ctx: cmd.Context(), awaited: map[string]bool{}, out: bufio.NewWriterSize(cmd.OutOrStdout(), 64<<10), notes: cmd.ErrOrStderr()}
 	if err := applyDefaults(cmd.Flags(), map[string]string{"isolation": f.Resolved.Isolation}); err != nil {
 		return nil, err
@@ -97,6 +102,9 @@ func (f *consumeFlags) openSession(cmd *cobra.Command, topics []string) (*sessio
 	err := d.choosePrinter(d.isOnTerminal)
 	if err == nil {
 		err = d.resolveTopics(topics)
+	}
+	if err == nil && f.format == csvFormat {
+		err = d.startTable()
 	}
 	if err != nil {
 		d.close()
@@ -113,8 +121,8 @@ func (d *session) choosePrinter(toTerminal bool) (err error) {
 	if f.format == jsonFormat {
 		f.format, f.JSON = "", true
 	}
-	if f.format != "" && !hasField(f.format) {
-		return misuse.Errorf("--format %q has no field, so it would print nothing of a record: want json, or a layout such as '%%k,%%v' or '{{.Key}},{{.Value}}'",
+	if f.format != "" && f.format != csvFormat && !hasField(f.format) {
+		return misuse.Errorf("--format %q has no field, so it would print nothing of a record: want json, csv, or a layout such as '%%k,%%v' or '{{.Key}},{{.Value}}'",
 			f.format)
 	}
 	if len(f.formatter.values) > 0 && f.format == "" {
@@ -136,6 +144,7 @@ func (d *session) choosePrinter(toTerminal bool) (err error) {
 		return misuse.Errorf("--with-schemas requires --json")
 	case f.JSON:
 		d.print = d.jsonPrinter()
+	case f.format == csvFormat: // startTable chooses the printer.
 	default:
 		if d.print, err = newPrinter(d.out, f.format, d.escape); err != nil {
 			return err
@@ -146,6 +155,7 @@ func (d *session) choosePrinter(toTerminal bool) (err error) {
 }
 
 func (d *session) close() {
+	d.endTable()
 	if d.stopWatching != nil {
 		d.stopWatching()
 	}
@@ -175,9 +185,10 @@ func (d *session) newReader(follows bool) *browse.Reader {
 	return r
 }
 
-// onDeleted continues with a note, unless the user has named an offset and so wants exactly those records.
+// onDeleted continues with a note, unless the user has named an offset and so wants exactly those records. A table must be
+// complete too, because its readers never see the note.
 func (d *session) onDeleted(g browse.Gap) error {
-	if _, err := strconv.ParseUint(d.flags.offset, 10, 64); err == nil {
+	if _, err := strconv.ParseUint(d.flags.offset, 10, 64); err == nil || d.table != nil {
 		return browse.FailIfDeleted(g)
 	}
 	d.note("%v", g)
