@@ -44,6 +44,7 @@ func TestReadersShowCommittedRecords(t *testing.T) {
 
 	n.page("", "/topics/letters?uncommitted=yes").expect(t, 200, "undecided").expect(t, 200, `<span class="tag">aborted</span>`)
 	n.page("", "/topics/letters/records/0/0").expect(t, 200, "its transaction was aborted")
+	n.page("", "/topics/letters/export?format=csv").expect(t, 503, "holds back offsets 4 to 4 of letters-0")
 	n.page("", "/topics/letters/export?format=csv&uncommitted=yes").expect(t, 200, `"[]",true`)
 	export := n.page("", "/topics/letters/export?format=records&uncommitted=yes").expect(t, 200, "undecided")
 	if strings.Count(export.body, `"aborted":true`) != 1 {

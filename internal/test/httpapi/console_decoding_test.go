@@ -118,7 +118,7 @@ func TestConsoleShowsReadableValues(t *testing.T) {
 		"key-format", "base64", "key", "P8AAAA==").expectDone(t)
 	n.page("", sent).expect(t, 200, "id 1, post.Letter")
 	n.page("", "/topics/letters?q=123.45&keys=float").withoutMarks().expect(t, 200, html.EscapeString(strings.Join(want, ","))).expect(t, 200, ">1.5<")
-	n.page("", "/topics/letters/export?format=csv").expect(t, 200, `""z"":""09""`)
+	n.page("", "/topics/letters/export?format=csv").expect(t, 200, `""z"":123.45`)
 
 	// The editor has what the page shows, and takes it back.
 	shown := "{" + strings.Join(want, ",") + "}"
@@ -180,7 +180,7 @@ func TestConsoleFiltersReadableProtobuf(t *testing.T) {
 	r := filtered("?from=oldest", ".value.fees[0] > 100").expect(t, 200, "the filter fails on 1 record").expect(t, 200, "3 records, but the result is incomplete")
 	r.expect(t, 200, html.EscapeString(`{"fees":[123.45,-100],"days":{"a":"1922-01-27"},"at":"00:00:10"}`))
 	exported := filtered("/export?format=records", ".value.fees[0] > 100").expect(t, 200, "MDk=").expect(t, 200, `{"warning":"Matches may be missing`)
-	filtered("/export?format=csv", ".value.fees[0] > 100").expect(t, 200, ",warning,")
+	filtered("/export?format=csv", ".value.fees[0] > 100").expect(t, 503, "the export would be incomplete")
 	n.submit("", "/topics/letters/import", "file", `{"value": {}} {"warning": "Skipped"}`).expect(t, 200, "the file says that it is incomplete")
 	if strings.Count(r.body, `<tr class="record">`) != 1 || strings.Count(exported.body, `"offset"`) != 1 {
 		t.Errorf("more than one record matches: %s\n%s", r.body, exported.body)

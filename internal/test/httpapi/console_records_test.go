@@ -138,7 +138,7 @@ func TestConsoleProducesResendsAndExports(t *testing.T) {
 		t.Errorf("resent %q with %v", r.body, r.header)
 	}
 
-	n.page("", "/topics/letters/export?format=csv&q=k&in=key").expect(t, 200, `,"k",text,"",null,`)
+	n.page("", "/topics/letters/export?format=csv&q=k&in=key").expect(t, 200, `,"k",text,,null,`)
 	n.page("", "/topics/letters/export?format=jsonl").expect(t, 400, "want records or csv")
 	n.page("", "/topics/letters/export").expect(t, 400, "want records or csv")
 	rows, err := csv.NewReader(strings.NewReader(n.page("", "/topics/letters/export?format=csv").body)).ReadAll()

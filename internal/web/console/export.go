@@ -3,27 +3,33 @@ package console
 import (
 	"bufio"
 	"cmp"
-	"encoding/json"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/consume"
-	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/ops/records/browse"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordfile"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
+	"github.com/barnabas-log/barnabas/internal/ops/records/table"
 	"github.com/barnabas-log/barnabas/internal/ops/records/transfer"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
-// exportWriteTimeout is how long a browser may take to accept each part of an export.
-const exportWriteTimeout = 30 * time.Second
+const (
+	// exportWriteTimeout is how long a browser may take to accept each part of an export.
+	exportWriteTimeout = 30 * time.Second
+	// transactionWait is how long the export of a table waits. Kafka Streams commits ten times in a second.
+	transactionWait = 3 * time.Second
+)
 
 // exportRecords streams all records that the query selects, oldest first within each partition.
 func (r *request) exportRecords() error {
@@ -31,49 +37,150 @@ func (r *request) exportRecords() error {
 	if err != nil {
 		return err
 	}
-	format := r.field("format")
-	if format != "records" && format != "csv" {
+	switch format := r.field("format"); format {
+	case "records":
+		return r.exportLines(q)
+	case "csv":
+		return r.exportTable(q)
+	default:
 		return badInput("format %q: want records or csv", format)
 	}
-	ranges := r.ranges(q)
-	if r.isIncomplete() {
-		return gateway.Errorf(503, "the export would be incomplete: %s", strings.Join(r.warnings(), " "))
+}
+
+// exportLines ends the file with a line that says what it lacks, if it lacks anything. An import repeats that warning.
+func (r *request) exportLines(q *recordQuery) error {
+	ranges, err := r.exportRanges(q)
+	if err != nil {
+		return err
 	}
 	lacks := []string{r.heldBack(q, ranges)}
+	d := r.newDownload(q.Topic+".jsonl", "application/jsonl")
+	save := transfer.NewSave(r.caller.Cluster(), q.decoder.Registry, false, func(note string) { lacks = append(lacks, note) })
+	err = r.eachMatch(q, ranges, func() error { return nil }, recordWriter(d.out, q.decoder, save))
+	lacks = slices.DeleteFunc(append(lacks, q.doubts()...), func(text string) bool { return text == "" })
+	if err == nil && len(lacks) > 0 {
+		_, err = d.out.Write(recordfile.AppendWarning(nil, strings.Join(lacks, ". ")))
+	}
+	return d.finish(err)
+}
+
+// exportTable fails if the file would lack anything, because a table has no place for a warning.
+func (r *request) exportTable(q *recordQuery) error {
+	columns, err := r.tableColumns(q)
+	if err != nil {
+		return err
+	}
+	d := r.newDownload(q.Topic+".csv", "text/csv; charset=utf-8")
+	w, err := table.NewWriter(d.out, columns, func(x *cluster.Record, side recordview.Side) (recordview.Shown, error) {
+		return q.decode(x, side), nil
+	})
+	if err != nil {
+		return badInput("%v", err)
+	}
+	if err := r.awaitTransactions(q); err != nil {
+		return err
+	}
+	ranges, err := r.exportRanges(q)
+	if err != nil {
+		return err
+	}
+	checkMiss := func() error {
+		if doubts := q.doubts(); len(doubts) > 0 {
+			return incompleteExport(doubts[0])
+		}
+		return nil
+	}
+	if err = w.WriteHeader(); err == nil {
+		err = r.eachMatch(q, ranges, checkMiss, w.Write)
+	}
+	if unknown, ok := errors.AsType[table.UnknownFieldsError](err); ok {
+		err = incompleteExport(unknown.Error())
+	}
+	return d.finish(err)
+}
+
+func incompleteExport(cause string) error {
+	return gateway.Errorf(http.StatusServiceUnavailable, "the export would be incomplete: %s", cause)
+}
+
+// tableColumns returns the columns of the page, with the chosen fields in the place of the value.
+func (r *request) tableColumns(q *recordQuery) ([]table.Column, error) {
+	columns := table.WholeRecord()
+	if len(q.columns.Chosen) > 0 {
+		columns = table.Parts("partition", "offset", "timestamp", "key")
+	}
+	if r.field("only-fields") != "" {
+		if len(q.columns.Chosen) == 0 {
+			return nil, badInput("only-fields requires a column")
+		}
+		columns = nil
+	}
+	for _, path := range q.columns.Chosen {
+		columns = append(columns, table.FieldColumn(path))
+	}
+	if q.Isolation == consume.ReadUncommitted {
+		columns = append(columns, table.Parts("aborted")...)
+	}
+	return columns, nil
+}
+
+// awaitTransactions waits for those that are open now, because each hides the committed records after it. On a topic with
+// transactional producers, one is open most of the time.
+func (r *request) awaitTransactions(q *recordQuery) error {
+	if q.Isolation != consume.ReadCommitted {
+		return nil
+	}
+	ends := r.offsets("the records", admin.LatestTimestamp, q.partitions)
+	waiting, cancel := context.WithTimeout(r.ctx, transactionWait)
+	defer cancel()
+	for {
+		held := browse.HeldBack{}
+		for p, stable := range r.endOffsets(q) {
+			if stable < ends[p] {
+				held[p] = browse.Range{Partition: p.Index, Start: stable, End: ends[p]}
+			}
+		}
+		if len(held) == 0 || r.isIncomplete() {
+			return nil
+		}
+		if !backoff.Sleep(waiting, cluster.RetryPause) {
+			return incompleteExport(fmt.Sprintf("a transaction that is still open holds back %v; try again, or include uncommitted records", held))
+		}
+	}
+}
+
+func (r *request) exportRanges(q *recordQuery) ([]browse.Range, error) {
+	ranges := r.ranges(q)
+	if r.isIncomplete() {
+		return nil, incompleteExport(strings.Join(r.warnings(), " "))
+	}
+	return ranges, nil
+}
+
+// eachMatch calls write for each record that the query selects, and miss for each other one.
+func (r *request) eachMatch(q *recordQuery, ranges []browse.Range, miss func() error, write func(*cluster.Record) error) error {
 	ctx, cancel := r.caller.WhileAuthenticated(r.http.Context())
 	defer cancel()
-	download := &download{request: r, name: q.Topic + ".jsonl", contentType: "application/jsonl"}
-	out := bufio.NewWriterSize(download, 64<<10)
-	write := recordWriter(out, q.decoder, transfer.NewSave(r.caller.Cluster(), q.decoder.Registry, false, func(note string) { lacks = append(lacks, note) }))
-	if format == "csv" {
-		download.name, download.contentType, write = q.Topic+".csv", "text/csv; charset=utf-8", csvWriter(out, q.decoder, q.Isolation)
-	}
-	err = q.Scan(ctx, ranges, browse.FailIfDeleted, func(x *cluster.Record) error {
-		if matches, err := r.matches(ctx, q, x); !matches {
+	return q.Scan(ctx, ranges, browse.FailIfDeleted, func(x *cluster.Record) error {
+		switch matches, err := r.matches(ctx, q, x); {
+		case err != nil:
 			return err
+		case !matches:
+			return miss()
 		}
 		return write(x)
 	})
-	if err == nil {
-		writeWarning(out, format, append(lacks, q.filterFailure(), phrase.If(q.undecoded, "Records whose schemas could not be looked up may be missing")))
-		_, _ = download.Write(nil) // Send the headers even if no record matched, so that the browser saves an empty file.
-		err = out.Flush()
-	}
-	if err != nil && download.started {
-		panic(http.ErrAbortHandler) // Abort the connection, which is the only way to tell the browser that the file is incomplete.
-	}
-	return err
 }
 
-// writeWarning ends a file with what it lacks, if it lacks anything. The next flush reports an error.
-func writeWarning(out *bufio.Writer, format string, lacks []string) {
-	switch warning := strings.Join(slices.DeleteFunc(lacks, func(text string) bool { return text == "" }), ". "); {
-	case warning == "":
-	case format == "csv":
-		fmt.Fprintf(out, ",,,,,%s,warning,\r\n", csvCell(warning))
-	default:
-		_, _ = out.Write(recordfile.AppendWarning(nil, warning))
+// doubts say why records that the query has passed over might have matched.
+func (q *recordQuery) doubts() (doubts []string) {
+	if failure := q.filterFailure(); failure != "" {
+		doubts = append(doubts, failure)
 	}
+	if q.undecoded {
+		doubts = append(doubts, "Records whose schemas could not be looked up may be missing")
+	}
+	return doubts
 }
 
 // download delays its HTTP headers until the first write, so that an earlier error can still be shown as a page.
@@ -81,6 +188,26 @@ type download struct {
 	*request
 	name, contentType string
 	started           bool
+	// out buffers the writes to the download itself.
+	out *bufio.Writer
+}
+
+func (r *request) newDownload(name, contentType string) *download {
+	d := &download{request: r, name: name, contentType: contentType}
+	d.out = bufio.NewWriterSize(d, 64<<10)
+	return d
+}
+
+// finish sends the rest of the file, unless err has ended it.
+func (d *download) finish(err error) error {
+	if err == nil {
+		_, _ = d.Write(nil) // Send the headers even if no record matched, so that the browser saves an empty file.
+		err = d.out.Flush()
+	}
+	if err != nil && d.started {
+		panic(http.ErrAbortHandler) // Abort the connection, which is the only way to tell the browser that the file is incomplete.
+	}
+	return err
 }
 
 func (d *download) Write(p []byte) (int, error) {
@@ -118,43 +245,4 @@ func recordWriter(out io.Writer, d *decoder, save *transfer.Save) func(*cluster.
 		}
 		return err
 	}
-}
-
-// csvWriter quotes every text field, which encoding/csv cannot do. Without quotes, a spreadsheet that splits at
-// semicolons or tabs could start a new cell in the middle of a value, and evaluate that cell as a formula.
-func csvWriter(out *bufio.Writer, d *decoder, level consume.Isolation) func(*cluster.Record) error {
-	marksAborted := level == consume.ReadUncommitted
-	out.WriteString("partition,offset,timestamp,key,keyEncoding,value,valueEncoding,headers" + phrase.If(marksAborted, ",aborted") + "\r\n")
-	return func(x *cluster.Record) error {
-		key, value := fieldOf(d.exported(x, recordview.Key)), fieldOf(d.exported(x, recordview.Value))
-		timestamp := phrase.If(!x.Timestamp.IsZero(), x.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z"))
-		mark := phrase.If(marksAborted, ","+phrase.If(x.Aborted, "true"))
-		_, err := fmt.Fprintf(out, "%d,%d,%s,%s,%s,%s,%s,%s%s\r\n",
-			x.Partition, x.Offset, timestamp, csvCell(key.Text), key.Format, csvCell(value.Text), value.Format, csvCell(headersAsJSON(x)), mark)
-		return err
-	}
-}
-
-// headersAsJSON returns the content of the column "headers".
-func headersAsJSON(x *cluster.Record) string {
-	type header struct {
-		Key      string `json:"key"`
-		Value    string `json:"value"`
-		Encoding string `json:"encoding"`
-	}
-	headers := []header{}
-	for _, h := range x.Headers {
-		field := fieldOf(rawPayload(h.Value))
-		headers = append(headers, header{h.Key, field.Text, field.Format})
-	}
-	text, _ := json.Marshal(headers) // Strings always have an encoding.
-	return string(text)
-}
-
-// csvCell puts an apostrophe before text that a spreadsheet would evaluate as a formula.
-func csvCell(text string) string {
-	if strings.IndexAny(strings.TrimLeftFunc(text, unicode.IsSpace), "=+-@＝＋－＠") == 0 || strings.IndexAny(text, "\t\r\n") == 0 {
-		text = "'" + text
-	}
-	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
 }

@@ -10,17 +10,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
 )
 
-func TestCSVCellsAreNeverFormulas(t *testing.T) {
-	for text, want := range map[string]string{
-		"=1+1": `"'=1+1"`, "+1": `"'+1"`, "-1": `"'-1"`, "@SUM(A1)": `"'@SUM(A1)"`, "  =1": `"'  =1"`, "\t1": "\"'\t1\"", "＝1": `"'＝1"`,
-		"a;=1": `"a;=1"`, `",=1`: `""",=1"`, "": `""`,
-	} {
-		if got := csvCell(text); got != want {
-			t.Errorf("%q becomes %s, want %s", text, got, want)
-		}
-	}
-}
-
 func TestSettingsAreRestatedInReadableUnits(t *testing.T) {
 	for setting, want := range map[string]string{
 		"retention.ms=604800000": "7 days", "retention.ms=-1": "unlimited", "flush.ms=9223372036854775807": "unlimited", "segment.ms=1500": "1.5s",
