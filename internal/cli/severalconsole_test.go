@@ -109,6 +109,7 @@ func TestConsoleServesSeveralClusters(t *testing.T) {
 	if _, at := v.visit(login, url.Values{"user": {"ops"}, "password": {"secret"}}, http.StatusOK); at != ofProd+"/topics" {
 		t.Errorf("the login leads to %s", at)
 	}
+	v.visit(all+"/", nil, http.StatusOK)
 	v.visit(all+"/none", nil, http.StatusNotFound)
 	v.visit("/kafka/console/topics", nil, http.StatusNotFound)
 

@@ -51,7 +51,9 @@ func RegisterSeveral(g *gateway.Gateway, clusters []Cluster) *Several {
 
 	s.front.registerPublic()
 	g.HandlePage("GET "+clustersPath, s.showClusters, s.front.showError)
-	g.HandlePublic("GET /console", func(w http.ResponseWriter, q *http.Request) { redirect(w, q, clustersPath) })
+	for _, pattern := range []string{"GET /console", "GET " + clustersPath + "/{$}"} {
+		g.HandlePublic(pattern, func(w http.ResponseWriter, q *http.Request) { redirect(w, q, clustersPath) })
+	}
 	// Authentication comes first, so that a visitor cannot find the clusters' names by trying them.
 	for _, method := range []string{"GET", "POST"} {
 		g.HandlePage(method+" /console/", s.dispatch, s.front.showError)
