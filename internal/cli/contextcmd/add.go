@@ -23,8 +23,7 @@ func newAddCmd(printer *connect.Flags) *cobra.Command {
 		Long: `Add a cluster to the clusters file, without connecting to it. No flag takes a password: name the variable or the file that
 has it, or let each command ask for it.`,
 		Example: `  barnabas context add staging -b kafka.staging:9092 --default
-  barnabas context add prod -b kafka.prod:9093 --tls --read-only \
-    --user olga --password-env PROD_PASSWORD`,
+  barnabas context add prod -b kafka.prod:9093 --tls --read-only --user olga --password-env PROD_PASSWORD`,
 		Args:              cmdline.Args(cobra.ExactArgs(1)),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
