@@ -6,6 +6,7 @@ package connectjson
 import (
 	"bytes"
 	"sync"
+	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
 	"github.com/barnabas-log/barnabas/internal/schema/jsonscan"
@@ -24,12 +25,19 @@ const (
 // Codec converts envelopes, and parses each schema once. The zero value is ready for use. It is safe for concurrent use.
 type Codec struct {
 	documents scratch.Pool[jsonscan.Document]
+	// recent has the last two schemas that were looked up, which are usually those of the keys and of the values.
+	recent [2]atomic.Pointer[knownSchema]
 
 	// mu guards the fields below.
 	mu sync.RWMutex
 	// schemas has valid schemas by their compact text.
-	schemas     map[string]*schema
+	schemas     map[string]*knownSchema
 	cachedBytes int
+}
+
+type knownSchema struct {
+	text []byte
+	*schema
 }
 
 // Envelope is an envelope in the readable form.
@@ -50,6 +58,8 @@ func MayBeEnvelope(data []byte) bool {
 	switch {
 	case !isObject:
 		return false
+	case bytes.HasPrefix(rest, []byte(`"schema":{"type":"`)): // Searching the schema would take as long as decoding the payload.
+		return true
 	case bytes.HasPrefix(rest, []byte(`"schema"`)):
 		return bytes.Contains(rest, []byte(`"payload"`))
 	}
@@ -97,22 +107,40 @@ func isEnvelope(root jsonscan.Value) bool {
 func (c *Codec) decodeKnown(data []byte, document *jsonscan.Document) *Envelope {
 	rest, hasStart := bytes.CutPrefix(data, []byte(beforeSchema))
 	rest, hasEnd := bytes.CutSuffix(rest, []byte("}"))
-	schemaText, payloadText, hasPayload := bytes.Cut(rest, []byte(beforePayload))
-	if !hasStart || !hasEnd || !hasPayload {
+	if !hasStart || !hasEnd {
 		return nil
 	}
-	s := c.cached(schemaText)
-	if s == nil {
+	known := c.schemaAtStart(rest)
+	if known == nil {
+		return nil
+	}
+	payloadText, hasPayload := bytes.CutPrefix(rest[len(known.text):], []byte(beforePayload))
+	if !hasPayload {
 		return nil
 	}
 	payload, err := document.Parse(payloadText)
 	if err != nil || document.HasSpace() {
 		return nil
 	}
-	return newEnvelope(s, schemaText, payload)
+	return newEnvelope(known.schema, known.text, payload)
 }
 
-func (c *Codec) cached(text []byte) *schema {
+// schemaAtStart returns the cached schema with which a text starts, or nil.
+func (c *Codec) schemaAtStart(text []byte) *knownSchema {
+	for i := range c.recent {
+		if known := c.recent[i].Load(); known != nil && bytes.HasPrefix(text, known.text) {
+			return known
+		}
+	}
+	schemaText, _, _ := bytes.Cut(text, []byte(beforePayload))
+	known := c.cached(schemaText)
+	if known != nil {
+		c.recent[1].Store(c.recent[0].Swap(known))
+	}
+	return known
+}
+
+func (c *Codec) cached(text []byte) *knownSchema {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.schemas[string(text)]
@@ -121,8 +149,8 @@ func (c *Codec) cached(text []byte) *schema {
 // compileOnce returns nil for an invalid schema.
 func (c *Codec) compileOnce(v jsonscan.Value) *schema {
 	text := v.Raw()
-	if s := c.cached(text); s != nil {
-		return s
+	if known := c.cached(text); known != nil {
+		return known.schema
 	}
 	s, err := compile(v, 0)
 	if err != nil || len(text) > maxCachedBytes {
@@ -132,9 +160,9 @@ func (c *Codec) compileOnce(v jsonscan.Value) *schema {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.schemas == nil || c.cachedBytes+len(text) > maxCachedBytes {
-		c.schemas, c.cachedBytes = map[string]*schema{}, 0
+		c.schemas, c.cachedBytes = map[string]*knownSchema{}, 0
 	}
-	c.schemas[string(text)] = s
+	c.schemas[string(text)] = &knownSchema{bytes.Clone(text), s}
 	c.cachedBytes += len(text)
 	return s
 }
