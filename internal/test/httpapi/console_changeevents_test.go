@@ -35,12 +35,13 @@ func TestConsoleShowsAndEditsChangeEventsInEnvelopes(t *testing.T) {
 
 	form := n.page("", "/topics/orders/produce?partition=0&offset=0").expect(t, 200, `value="original" selected`)
 	shown := html.UnescapeString(form.find(`name="value"[^>]*>\n([^<]*)`)[0])
-	send := func(total string) response {
+	send := func(format, total string) response {
 		return n.submit("", "/topics/orders/produce", "original-partition", "0", "original-offset", "0", "readable", "yes",
-			"value-format", "original", "value", strings.Replace(shown, "21.25", total, 1))
+			"value-format", format, "value", strings.Replace(shown, "21.25", total, 1))
 	}
-	send("250.401").expect(t, 400, "payload.after.total: 250.401 has more digits")
-	send("250.4").expectDone(t)
+	send("text", "250.4").expect(t, 400, "would not be written in the types of its schema")
+	send("original", "250.401").expect(t, 400, "payload.after.total: 250.401 has more digits")
+	send("original", "250.4").expectDone(t)
 	if got, want := n.page("", "/topics/orders/records/0/2/value").body, update("AQ==", "YdA="); got != want {
 		t.Errorf("the copy is %s, want %s", got, want)
 	}

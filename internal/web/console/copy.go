@@ -51,6 +51,9 @@ func (r *request) original(partitionField, offsetField string) (*original, error
 
 // editable offers a key or value as the pages show it, if an edit then changes nothing else.
 func editable(s recordview.Shown) originalPart {
+	if s.IsEditable() && s.Envelope != nil {
+		return originalPart{payloadField{payloadFirst(s), originalFormat}, s}
+	}
 	if s.IsEditable() {
 		return originalPart{payloadField{string(s.Text), originalFormat}, s}
 	}
@@ -139,10 +142,10 @@ func (r *request) encodeLike(o *original, name, text string) ([]byte, error) {
 		return nil, errors.New("the schema of the original is not available")
 	}
 	shown, p := o.part(name).shown, recordview.PayloadOf(o.Record, sideNamed(name))
-	if r.inputForm() == serde.Standard {
+	if r.inputForm() == serde.Standard && shown.Envelope == nil {
 		shown = shown.OtherForm()
 	}
-	if text == string(shown.Text) {
+	if text == string(shown.Text) || shown.Envelope != nil && text == payloadFirst(shown) {
 		return shown.Stored, nil
 	}
 	part, err := o.view.Describe(r.ctx, o.Record, sideNamed(name), shown)

@@ -156,7 +156,7 @@ func (r *request) encodeField(topic, name string, original *original) ([]byte, e
 		encoded, err = r.encodeLike(original, name, text)
 	case format == "schema" && name == "key" && text == "": // The form starts with this format if the keys have a subject.
 	case format == "text":
-		encoded = append([]byte{}, text...)
+		encoded, err = append([]byte{}, text...), original.checkText(name, text)
 	case format == "base64":
 		encoded, err = base64.StdEncoding.AppendDecode([]byte{}, []byte(strings.TrimSpace(text)))
 	case format == "schema" && r.opts.Registry == nil:

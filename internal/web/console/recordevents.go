@@ -1,9 +1,13 @@
 package console
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/barnabas-log/barnabas/internal/ops/records/browse"
 	"github.com/barnabas-log/barnabas/internal/ops/records/changeevent"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
 // previewOf is like excerptOf, but shows the first of some shorter texts that has a match of the search. Without a match anywhere, that
@@ -44,4 +48,21 @@ func fullEnvelopeOf(s recordview.Shown, limit int, search *browse.Search) payloa
 	t := part(s.Envelope.Payload)
 	t.Schema, t.Clipboard, t.EnvelopeSchema = "payload", clipboardOf(rawPayload(s.Stored), limit), new(part(s.Envelope.Schema))
 	return t
+}
+
+// payloadFirst returns an envelope for a form, in which the schema would push the payload out of sight.
+func payloadFirst(s recordview.Shown) string {
+	return fmt.Sprintf("{\"payload\":%s,\n\n\"schema\":%s}", s.Envelope.Payload, s.Envelope.Schema)
+}
+
+// checkText rejects the readable form of an envelope in the format "text", because Connect would misread its times. o may be nil.
+func (o *original) checkText(name, text string) error {
+	if o == nil || o.part(name).shown.Envelope == nil {
+		return nil
+	}
+	v := recordview.View{Input: serde.Readable}
+	if stored, err := v.StoredText([]byte(text)); err == nil && string(stored) != text {
+		return errors.New(`as text, it would not be written in the types of its schema: choose the format "JSON, as the original"`)
+	}
+	return nil
 }
