@@ -28,7 +28,7 @@ func TestTablesGetTheTypesOfTheSchema(t *testing.T) {
 	// PostgreSQL's COPY writes booleans, times, null and empty text in this way.
 	const header = "id,zip,total,paid,at,to.city,note\n"
 	const file = header + "1,01234,-21.25,t,2026-03-01 14:30:00.5+00,=Prague,\"\"\n2,99501,0.75,f,2026-03-02 00:00:00+00,Zürau,\n"
-	const want = "id,zip,total,paid,at,to.city,note\r\n" +
+	const want = `"id","zip","total","paid","at","to.city","note"` + "\r\n" +
 		"1,\"01234\",-21.25,true,\"2026-03-01T14:30:00.5Z\",\"'=Prague\",\"\"\r\n2,\"99501\",0.75,false,\"2026-03-02T00:00:00Z\",\"Zürau\",\r\n"
 	for topic, schema := range map[string]serde.Schema{
 		"avro": {Text: `{"type":"record","name":"O","fields":[{"name":"id","type":"long"},{"name":"zip","type":"string"},
@@ -69,7 +69,7 @@ func TestTablesGetTheTypesOfTheSchema(t *testing.T) {
 			}
 		}
 		s.run(`{"id":7,"zip":"","total":1,"paid":true,"at":"2026-03-02T00:00:00Z","to":null,"note":null}`, "produce", topic, "--key-field", "id")
-		s.wantOutput("key.id\r\n2\r\n7\r\n", "", "consume", topic, "-o", "5", "--format", "csv", "--columns", ".key.id")
+		s.wantOutput("\"key.id\"\r\n2\r\n7\r\n", "", "consume", topic, "-o", "5", "--format", "csv", "--columns", ".key.id")
 	}
 }
 
@@ -86,7 +86,7 @@ func TestTablesWithoutASchema(t *testing.T) {
 	s.wantFailure("--null requires --format csv", "", "produce", "t", "--null", "-")
 	s.wantFailure("line 2: the key is missing", `{"value":{"id":1}}`+"\n"+`{"value":{}}`, "produce", "t", "--format", "json", "--key-field", "id")
 	s.wantOutput("would write 4 records to t\n", file, "produce", "t", "--format", "%v", "--dry-run")
-	s.wantOutput("id\r\n", "", "consume", "t", "-e", "--format", "csv", "--columns", "id")
+	s.wantOutput("\"id\"\r\n", "", "consume", "t", "-e", "--format", "csv", "--columns", "id")
 
 	s.run(file, "produce", "t", "--format", "csv", "--column-type", "id=integer", "--key-field", "id")
 	s.run(`{"id": "007"}`, "produce", "t", "--key-field", "id")
@@ -107,7 +107,7 @@ func TestTablesHaveTheValuesOfConnectsTypes(t *testing.T) {
 	const envelope = `{"schema":{"type":"struct","fields":[{"type":"bytes","optional":false,"name":"org.apache.kafka.connect.data.Decimal",` +
 		`"version":1,"parameters":{"scale":"2"},"field":"total"}],"optional":false},"payload":{"total":"CE0="}}`
 	s.run(envelope, "produce", "events")
-	s.wantOutput("payload.total\r\n21.25\r\n", "", "consume", "events", "-e", "--format", "csv", "--columns", "payload.total")
+	s.wantOutput("\"payload.total\"\r\n21.25\r\n", "", "consume", "events", "-e", "--format", "csv", "--columns", "payload.total")
 	s.run(s.run("", "consume", "events", "-e", "--format", "csv").out, "produce", "again", "--format", "csv")
 	s.wantOutput(envelope+"\n", "", "consume", "again", "-e")
 
@@ -115,6 +115,6 @@ func TestTablesHaveTheValuesOfConnectsTypes(t *testing.T) {
 		{"name":"day","type":{"type":"int","connect.name":"io.debezium.time.Date"}},
 		{"name":"at","type":{"type":"long","connect.name":"io.debezium.time.MicroTimestamp"}}]}`)
 	s.run("day,at\n2026-03-01,2026-03-01 14:30:00.5\n", "produce", "rows", "--format", "csv", "--value-schema", schema)
-	s.wantOutput("day,at\r\n\"2026-03-01\",\"2026-03-01T14:30:00.5\"\r\n", "",
+	s.wantOutput("\"day\",\"at\"\r\n\"2026-03-01\",\"2026-03-01T14:30:00.5\"\r\n", "",
 		"consume", "rows", "-e", "--format", "csv", "--columns", "day,at", "--value-schema", schema)
 }

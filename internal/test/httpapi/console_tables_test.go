@@ -25,10 +25,10 @@ func TestConsoleImportsAndExportsTables(t *testing.T) {
 	upload(`{"key": "own", "value": {"id": "04"}}`, "file-name", "misnamed.csv", "key-field", "id").expect(t, 200, "keeps it")
 
 	const export = "/topics/orders/export?format=csv&column=.value.total&column=.value.note"
-	if got := n.page("", export+"&only-fields=yes").body; got != "total,note\r\n-1.25,\"'=a\nb\"\r\n,\"\"\r\n,\r\n," {
+	if got := n.page("", export+"&only-fields=yes").body; got != "\"total\",\"note\"\r\n-1.25,\"'=a\nb\"\r\n,\"\"\r\n,\r\n," {
 		t.Errorf("exported %q", got)
 	}
-	n.page("", export).expect(t, 200, "partition,offset,timestamp,key,total,note\r\n0,0,").expect(t, 200, `Z,"03",,`).expect(t, 200, `Z,"own",,`)
+	n.page("", export).expect(t, 200, `"partition","offset","timestamp","key","total","note"`).expect(t, 200, `Z,"03",,`).expect(t, 200, `Z,"own",,`)
 
 	// The filter fails on the last record, when the download has begun.
 	upload("id\n"+strings.Repeat(strings.Repeat("x", 1000)+"\n", 100)+"last\n", "file-name", "ids.csv").expect(t, 200, "Imported 101 records")

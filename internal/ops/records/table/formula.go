@@ -25,7 +25,7 @@ func isFormula(text []byte) bool {
 		return true
 	}
 	first, _ := utf8.DecodeRune(bytes.TrimLeftFunc(text, unicode.IsSpace))
-	return strings.ContainsRune("=+-@＝＋－＠", first) && !jsonscan.IsNumber(text)
+	return strings.ContainsRune("=+-@＝＋－＠", first) && !jsonscan.IsNumber(text) && !isNonFinite(text)
 }
 
 // unescape removes the apostrophe that [Writer] puts before a formula.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -20,9 +19,6 @@ import (
 )
 
 const rowEnd = "\r\n"
-
-// bareName matches the names that need no quotes in the header.
-var bareName = regexp.MustCompile(`^[A-Za-z_][\w.]*$`)
 
 // Show returns the key or the value of a record in the readable form. An error ends the export.
 type Show func(*cluster.Record, recordview.Side) (recordview.Shown, error)
@@ -79,15 +75,12 @@ func NewWriter(out io.Writer, columns []Column, show Show) (*Writer, error) {
 	return w, nil
 }
 
-// WriteHeader writes the names of the columns.
+// WriteHeader writes the names of the columns. They are in quotes, because DuckDB assumes that a file has none if its first rows
+// have none, and then misreads later text.
 func (w *Writer) WriteHeader() error {
 	w.row = w.row[:0]
 	for _, name := range w.names {
-		if bareName.MatchString(name) {
-			w.row = append(w.row, name...)
-		} else {
-			w.appendText([]byte(name))
-		}
+		w.appendText([]byte(name))
 		w.row = append(w.row, ',')
 	}
 	return w.endRow()

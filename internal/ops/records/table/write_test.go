@@ -53,10 +53,10 @@ func TestCellsKeepTheirTypesAndAreNeverFormulas(t *testing.T) {
 	for value, want := range map[string]string{
 		`-1.50`: `-1.50`, `9007199254740993`: `9007199254740993`, `true`: `true`, `null`: ``, `""`: `""`, `"-5"`: `"-5"`, `[1,"a"]`: `"[1,""a""]"`,
 		`"=1+1"`: `"'=1+1"`, `"+1"`: `"'+1"`, `"-1+1"`: `"'-1+1"`, `"@A"`: `"'@A"`, `"  =1"`: `"'  =1"`, `"\t1"`: "\"'\t1\"", `"＝1"`: `"'＝1"`,
-		`"'=1"`: `"''=1"`, `"'tis"`: `"'tis"`, `"a;=1"`: `"a;=1"`, `"\",=1"`: `""",=1"`,
+		`"'=1"`: `"''=1"`, `"'tis"`: `"'tis"`, `"a;=1"`: `"a;=1"`, `"-Infinity"`: `"-Infinity"`, `"\",=1"`: `""",=1"`,
 	} {
 		got, err := export(columnsOf("a"), false, cluster.Record{Value: []byte(`{"a":` + value + `}`)})
-		if got != "a\r\n"+want+"\r\n" || err != nil {
+		if got != "\"a\"\r\n"+want+"\r\n" || err != nil {
 			t.Errorf("%s becomes %q, %v, want %s", value, got, err, want)
 		}
 	}
@@ -68,7 +68,7 @@ func TestColumnsOfARecord(t *testing.T) {
 		Headers: []record.Header{{Key: "n", Value: []byte("old")}, {Key: "n", Value: []byte("-3")}},
 	}
 	got, err := export(columnsOf(".offset", "offset", "=x", ".timestamp", ".key", ".headers.n", "missing"), true, r)
-	want := "offset,value.offset,\"=x\",timestamp,key,\"header n\",missing\r\n7,-1,\"=y\",1970-01-01T00:00:01.042Z,\"01 ff\",-3,\r\n"
+	want := `"offset","value.offset","=x","timestamp","key","header n","missing"` + "\r\n7,-1,\"=y\",1970-01-01T00:00:01.042Z,\"01 ff\",-3,\r\n"
 	if got != want || err != nil {
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
@@ -86,7 +86,7 @@ func TestFieldsMayComeInAnyOrder(t *testing.T) {
 	for _, value := range []string{`{"a":{"b":1},"c":2}`, `{"c":3,"a":{"x":0,"b":4}}`, `{"a":{"b":5},"a":6}`, `text`, `{"x":0,"c":7}`} {
 		records = append(records, cluster.Record{Value: []byte(value)})
 	}
-	if got, err := export(columnsOf("a.b", "c"), false, records...); got != "a.b,c\r\n1,2\r\n4,3\r\n,\r\n,\r\n,7\r\n" || err != nil {
+	if got, err := export(columnsOf("a.b", "c"), false, records...); got != "\"a.b\",\"c\"\r\n1,2\r\n4,3\r\n,\r\n,\r\n,7\r\n" || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
 }

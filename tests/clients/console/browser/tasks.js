@@ -135,7 +135,7 @@ const tasks = (page, problems) => {
       await see("The search is complete");
       assert.equal(await rows.count(), 1);
       const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "CSV" }).click()]);
-      assert.match(await fs.readFile(await download.path(), "utf8"), /^partition,.*\r\n.*order-7123.*\r\n$/);
+      assert.match(await fs.readFile(await download.path(), "utf8"), /^"partition",.*\r\n.*order-7123.*\r\n$/);
       await rows.locator(".value").click();
       await see('"customer": "klamm"');
       await page.locator(".expanded .json-string", { hasText: "klamm" }).first().waitFor();
