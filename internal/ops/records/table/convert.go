@@ -78,10 +78,10 @@ func (r *Reader) isPlainNumber(text []byte, types fieldtype.Set) bool {
 	switch {
 	case !jsonscan.IsNumber(text):
 		return false
-	case !slices.ContainsFunc(text, func(c byte) bool { return c == '.' || c > '9' }):
-		return true
+	case types.Has(fieldtype.Fraction) && r.DecimalMark != ',':
+		return !r.mayBeGrouped(text)
 	}
-	return types.Has(fieldtype.Fraction) && r.DecimalMark != ',' && !r.mayBeGrouped(text)
+	return !slices.ContainsFunc(text, func(c byte) bool { return c == '.' || c > '9' })
 }
 
 func (r *Reader) mayBeGrouped(text []byte) bool {
@@ -120,11 +120,14 @@ func (r *Reader) appendNumber(dst, text []byte, types fieldtype.Set) ([]byte, er
 
 // booleanOf returns JSON, or "" for text that is no boolean.
 func booleanOf(text []byte) string {
-	switch strings.ToLower(string(text)) {
+	switch string(text) {
 	case "true", "t", "yes", "1":
 		return "true"
 	case "false", "f", "no", "0":
 		return "false"
+	}
+	if lower := bytes.ToLower(text); !bytes.Equal(lower, text) && len(text) <= len("false") {
+		return booleanOf(lower)
 	}
 	return ""
 }

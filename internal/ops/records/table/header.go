@@ -50,6 +50,7 @@ func (r *Reader) readHeader() error {
 	}
 	s.splitAt(r.separator)
 	s.skipsPadding = len(s.cells) > 1 && !slices.ContainsFunc(s.cells[1:], func(c cell) bool { return !c.isPadded })
+	s.allowSimpleRows()
 	return r.readNames()
 }
 
@@ -128,7 +129,7 @@ func (r *Reader) checkRow() error {
 	if len(cells) != len(r.names) {
 		return r.atLine(r.raggedError())
 	}
-	if !utf8.Valid(r.rows.text) || splitsCharacter(cells) {
+	if text := r.rows.text; len(text) > 0 && (!utf8.Valid(text) || splitsCharacter(cells)) {
 		return r.atCell(slices.IndexFunc(cells, func(c cell) bool { return !utf8.Valid(c.text) }), errNotUTF8)
 	}
 	if r.isSeparatorAssumed && !cells[0].isQuoted && bytes.ContainsAny(cells[0].text, usualSeparators) {

@@ -58,7 +58,7 @@ func (r *Reader) Next() (_ *recordfile.Line, err error) {
 		return nil, err
 	}
 	for i := range r.rows.cells {
-		if c := &r.rows.cells[i]; c.isQuoted && !r.KeepsFormulas {
+		if c := &r.rows.cells[i]; c.isQuoted && len(c.text) > 1 && c.text[0] == '\'' && !r.KeepsFormulas {
 			c.text = unescape(c.text)
 		}
 	}
@@ -114,6 +114,13 @@ func (r *Reader) appendObject(dst []byte, object *member) (_ []byte, err error) 
 	dst = append(dst, '{')
 	start := len(dst)
 	for _, m := range object.members {
+		if text := r.plainText(m); text != nil {
+			if len(dst) > start {
+				dst = append(dst, ',')
+			}
+			dst = jsonscan.Minimal.AppendString(append(dst, m.label...), text)
+			continue
+		}
 		isNull := r.isNull(m)
 		if isNull && m.types&(fieldtype.Null|fieldtype.Absent) == fieldtype.Absent {
 			continue
@@ -134,6 +141,17 @@ func (r *Reader) appendObject(dst []byte, object *member) (_ []byte, err error) 
 		}
 	}
 	return append(dst, '}'), nil
+}
+
+// plainText is a shortcut for the most common cell, which can only be text. It returns nil for any other.
+func (r *Reader) plainText(m *member) []byte {
+	if m.types|fieldtype.Untyped != fieldtype.Untyped || !m.types.Has(fieldtype.Text) || m.isObject() || r.Null != "" {
+		return nil
+	}
+	if text := r.rows.cells[m.column].text; len(text) > 0 && text[0] != '\\' {
+		return text
+	}
+	return nil
 }
 
 func (r *Reader) missingError(m *member) error {

@@ -192,3 +192,17 @@ func FuzzReader(f *testing.F) {
 		}
 	})
 }
+
+func BenchmarkReader(b *testing.B) {
+	const row = `"some text here",123456,-21.25,true,"other text",,9876543210,"a few more words",17,false,0.125,"last"` + "\r\n"
+	file := "a,b,c,d,e,f,g,h,i,j,k,l\r\n" + strings.Repeat(row, 10_000)
+	b.SetBytes(int64(len(file)))
+	for b.Loop() {
+		r := table.NewReader(strings.NewReader(file), table.Options{}, nil)
+		for _, err := r.Next(); err != io.EOF; _, err = r.Next() {
+			if err != nil {
+				b.Fatal(err)
+			}
+		}
+	}
+}

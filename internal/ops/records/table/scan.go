@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"unicode/utf8"
 )
 
 const (
@@ -31,6 +32,9 @@ type scanner struct {
 	readErr        error
 	// ends has the bytes that end a cell without quotes.
 	ends [256]bool
+	// These have the bytes that a cell of a simple row cannot contain, with and without quotes.
+	endsOfSimpleQuote, endsOfSimpleCell [256]bool
+	allowsSimpleRows                    bool
 	// skipsPadding ignores spaces after a separator.
 	skipsPadding bool
 	// lines counts the lines before unread, and line is the one on which the last row begins.
@@ -38,6 +42,7 @@ type scanner struct {
 	// isAfterCR says that an LF would belong to the previous row. To wait for it would delay that row in a pipe.
 	isAfterCR bool
 
+	// text has the content of all cells. It is empty for a simple row.
 	text  []byte
 	cells []cell
 	// separators has each kind of separator that the last row has had between its cells.
@@ -104,6 +109,10 @@ func (s *scanner) next() error {
 	if !s.hasMore() {
 		return s.readErr
 	}
+	if s.splitSimpleRow() {
+		return nil
+	}
+	s.cells = s.cells[:0]
 	for isLast := false; !isLast; {
 		c, err := s.cell()
 		if len(s.unread) == 0 && s.readErr != nil && !errors.Is(s.readErr, io.EOF) { // The cell may have been cut off.
@@ -120,6 +129,50 @@ func (s *scanner) next() error {
 		c.text, start = s.text[start:c.end:c.end], c.end
 	}
 	return nil
+}
+
+// splitSimpleRow reads the usual row without copying it: one line of ASCII that has arrived whole, without padding or a quote inside
+// a cell. For any other row, it consumes nothing.
+func (s *scanner) splitSimpleRow() bool {
+	if !s.allowsSimpleRows {
+		return false
+	}
+	rest := s.unread
+	for start := 0; start < len(rest) && len(s.cells) < maxColumns; {
+		isQuoted, ends := rest[start] == '"', &s.endsOfSimpleCell
+		if isQuoted {
+			start, ends = start+1, &s.endsOfSimpleQuote
+		}
+		end := start
+		for end < len(rest) && !ends[rest[end]] {
+			end++
+		}
+		s.cells = append(s.cells, cell{text: rest[start:end:end], isQuoted: isQuoted})
+		if isQuoted {
+			if end == len(rest) || rest[end] != '"' {
+				return false
+			}
+			end++
+		}
+		if end == len(rest) || !s.ends[rest[end]] {
+			return false
+		}
+		if c := rest[end]; c == '\r' || c == '\n' {
+			s.unread, s.lines, s.isAfterCR = rest[end+1:], s.lines+1, c == '\r'
+			return true
+		}
+		start = end + 1
+	}
+	return false
+}
+
+// allowSimpleRows is called after the header, when the separator is known.
+func (s *scanner) allowSimpleRows() {
+	s.allowsSimpleRows = !s.skipsPadding
+	for c := range s.ends {
+		s.endsOfSimpleQuote[c] = c == '"' || c == '\r' || c == '\n' || c >= utf8.RuneSelf
+		s.endsOfSimpleCell[c] = s.endsOfSimpleQuote[c] || s.ends[c]
+	}
 }
 
 // cell stops before the byte that ends the cell.
