@@ -18,6 +18,7 @@ type FetchRequest struct {
 	RackID              string                       // versions 11+, ignorable
 	Repair              bool                         // versions 12+, tag 10000, ignorable
 	DurableLogStart     bool                         // versions 12+, tag 10001, ignorable
+	Probe               bool                         // versions 12+, tag 10002, ignorable
 }
 
 // NewFetchRequest returns a FetchRequest with Kafka's defaults.
@@ -66,6 +67,7 @@ func (m *FetchRequest) Reset() {
 	m.RackID = ""
 	m.Repair = false
 	m.DurableLogStart = false
+	m.Probe = false
 }
 
 func (m *FetchRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -125,6 +127,9 @@ func (m *FetchRequest) appendTo(dst []byte, version int16) ([]byte, error) {
 		if m.DurableLogStart {
 			tags++
 		}
+		if m.Probe {
+			tags++
+		}
 		dst = AppendUvarint(dst, tags)
 		if m.ClusterID != nil {
 			dst = openTag(dst, 0)
@@ -150,6 +155,10 @@ func (m *FetchRequest) appendTo(dst []byte, version int16) ([]byte, error) {
 		if m.DurableLogStart {
 			dst = AppendTag(dst, 10001, 1)
 			dst = AppendBool(dst, m.DurableLogStart)
+		}
+		if m.Probe {
+			dst = AppendTag(dst, 10002, 1)
+			dst = AppendBool(dst, m.Probe)
 		}
 	}
 	return dst, nil
@@ -203,6 +212,7 @@ func (m *FetchRequest) readFrom(r *Reader, version int16) {
 	}
 	m.Repair = false
 	m.DurableLogStart = false
+	m.Probe = false
 	if flexible {
 		for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 			tag, size := r.tag()
@@ -226,6 +236,10 @@ func (m *FetchRequest) readFrom(r *Reader, version int16) {
 			case 10001:
 				end := r.enter(size)
 				m.DurableLogStart = r.Bool()
+				r.leave(end)
+			case 10002:
+				end := r.enter(size)
+				m.Probe = r.Bool()
 				r.leave(end)
 			default:
 				r.skip(size)
@@ -251,6 +265,9 @@ func (m *FetchRequest) omits(version int16) bool {
 		return true
 	}
 	if !(version >= 12) && m.DurableLogStart {
+		return true
+	}
+	if !(version >= 12) && m.Probe {
 		return true
 	}
 	for i := range m.Topics {

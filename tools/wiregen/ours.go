@@ -220,7 +220,8 @@ const ours = `{
 	],
 	"FetchRequest": [
 		{"name": "Repair", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10000, "ignorable": true},
-		{"name": "DurableLogStart", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10001, "ignorable": true}
+		{"name": "DurableLogStart", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10001, "ignorable": true},
+		{"name": "Probe", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10002, "ignorable": true}
 	],
 	"FetchRequest.Topics.Partitions": [
 		{"name": "UnsyncedOffsets", "type": "int64", "versions": "12+", "taggedVersions": "12+", "tag": 10000}

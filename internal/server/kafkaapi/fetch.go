@@ -66,6 +66,9 @@ func (h *fetchHandler) serveFetch(c *call, state *fetchState) {
 		h.serveRepairFetch(c, q)
 		return
 	}
+	if q.Probe && q.MaxBytes <= 1 { // A tool reads one batch to find out what a topic is for, which is no use of it.
+		c.source = useSource{}
+	}
 	f := state.ops.get()
 	if f == nil {
 		f = &fetchOp{handler: h, state: state}
