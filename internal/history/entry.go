@@ -40,6 +40,15 @@ const (
 	MirrorChanged        Action = "mirror changed"
 	FeatureChanged       Action = "feature level changed"
 	BrokerUnregistered   Action = "broker unregistered"
+
+	ConnectorCreated      Action = "connector created"
+	ConnectorChanged      Action = "connector changed"
+	ConnectorPaused       Action = "connector paused"
+	ConnectorResumed      Action = "connector resumed"
+	ConnectorStopped      Action = "connector stopped"
+	ConnectorRestarted    Action = "connector restarted"
+	ConnectorDeleted      Action = "connector deleted"
+	ConnectorOffsetsReset Action = "connector offsets reset"
 )
 
 // The types of resources. Those that have settings are spelled as in "barnabas config".
@@ -58,13 +67,14 @@ const (
 	TypeToken         = "token"
 	TypeMirror        = "mirror"
 	TypeFeature       = "feature"
+	TypeConnector     = "connector"
 )
 
 // Types returns all types of resources.
 func Types() []string {
 	return []string{
 		TypeTopic, TypeGroup, TypeBroker, TypeBrokerLogger, TypeClientMetrics, TypeACL, TypeUser, TypeQuota, TypeSubject, TypeToken,
-		TypeMirror, TypeFeature, TypeRole, TypeTopicRule,
+		TypeMirror, TypeFeature, TypeRole, TypeTopicRule, TypeConnector,
 	}
 }
 

@@ -127,6 +127,8 @@ func (e *Entry) redact(permits Permits) bool {
 		return onCluster(acl.DescribeConfigs)
 	case TypeACL, TypeUser, TypeMirror, TypeFeature:
 		return onCluster(acl.Describe)
+	case TypeConnector: // Its settings need that right in the console too.
+		return onCluster(acl.Alter)
 	}
 	return onCluster(acl.Alter) // A later release has written it. This caller could grant itself any permission.
 }

@@ -107,9 +107,22 @@ func isRoutine(action history.Action) bool {
 
 // Audit puts a change on record that an HTTP request has made without a Kafka request.
 func (a *API) Audit(client acl.Client, e history.Entry) {
+	a.auditor.record(author{user: client.User, person: client.Claims.Person(), host: client.Host}, changeOf(e))
+}
+
+func changeOf(e history.Entry) *change {
 	x := &change{Entry: e}
-	x.line(e.Type, loglimit.Shorten(e.Name), "change", loglimit.Shorten(strings.Join(e.Details(), "; ")))
-	a.auditor.record(author{user: client.User, person: client.Claims.Person(), host: client.Host}, x)
+	return x.line(e.Type, loglimit.Shorten(e.Name), "change", loglimit.Shorten(strings.Join(e.Details(), "; ")))
+}
+
+// serveReportedChange puts a change on record that the caller has made at a Connect worker.
+func (h *tunnelHandler) serveReportedChange(c *call, e history.Entry) wire.Response {
+	reported, ok := e.Reported()
+	if !ok {
+		return tunnel.Rejection(tunnel.Changes, wire.InvalidRequest)
+	}
+	h.auditor.record(c.author(), changeOf(reported))
+	return tunnel.Reply(tunnel.Changes, nil)
 }
 
 // serveHistory responds with the entries that the caller may see.

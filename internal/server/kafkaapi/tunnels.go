@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/jsonlimit"
 	"github.com/barnabas-log/barnabas/internal/mirror"
@@ -62,6 +63,7 @@ const maxQueryBytes = 64 << 10
 func tunnelTypes(cfg *config.Broker) []tunnelType {
 	type h = tunnelHandler
 	return []tunnelType{
+		{tunnel.Changes, config.ClientRole, acl.Alter, history.MaxReportBytes, withJSON((*h).serveReportedChange)},
 		{tunnel.DeadLetters, config.ClientRole, perResource, maxQueryBytes, withJSON((*h).serveDeadLetters)},
 		{tunnel.Registry, config.ClientRole, perResource, cfg.HTTPAPI.MaxBodyBytes + http.DefaultMaxHeaderBytes, withBytes((*h).serveRegistryTunnel)},
 		{tunnel.Mirror, config.ClientRole, acl.Describe, mirror.MaxCommandBytes, withJSON((*h).serveMirrorCommand)},
@@ -137,7 +139,7 @@ func (h *tunnelHandler) isReady(c *call, resourceType int8) bool {
 		return h.deletedLogs != nil
 	case tunnel.Ports:
 		return h.describeNodes != nil
-	case tunnel.History:
+	case tunnel.History, tunnel.Changes:
 		return h.syncHistory != nil
 	case tunnel.Usage:
 		return h.reportUses != nil
