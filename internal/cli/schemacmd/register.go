@@ -13,7 +13,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
-	"github.com/barnabas-log/barnabas/internal/lib/bom"
 	"github.com/barnabas-log/barnabas/internal/lib/inputfile"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
@@ -48,17 +47,8 @@ func (f *fileFlags) read(cmd *cobra.Command, file string) (*serde.Schema, error)
 		}
 		s.References = append(s.References, serde.Reference{Name: name, Subject: target[:colon], Version: version})
 	}
-	read := inputfile.Read
-	if file == "-" {
-		read = func(_ string, limit inputfile.Limit) ([]byte, error) {
-			return inputfile.ReadAll(cmdline.Interruptible(cmd.Context(), cmd.InOrStdin()), limit)
-		}
-	}
-	text, err := read(file, inputfile.Schema)
-	if err == nil {
-		text, err = bom.Text(text)
-	}
-	s.Text = string(text)
+	var err error
+	s.Text, err = cmdline.ReadText(cmd, file, inputfile.Schema)
 	return s, err
 }
 
