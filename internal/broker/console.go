@@ -22,7 +22,7 @@ func (b *Broker) registerConsole(g *gateway.Gateway) *console.Console {
 	o := console.Options{
 		ReadOnly: b.config.HTTPAPI.ConsoleReadOnly, Node: b.NodeID(), Traffic: b.traffic, DiskIO: b.diskIO, History: &b.chartHistory,
 		Events: b.recentEvents, SeesAllNames: b.api.SeesAllNames, Permits: b.api.Permits, TopicOfSubject: registry.TopicOf,
-		Registry: b.schemaClient,
+		Registry: b.schemaClient, Connect: console.Connect{Worker: b.connectWorker, IsAdministrator: b.api.IsAdministrator},
 	}
 	if b.config.HTTPAPI.ExternalURL == nil { // That URL names the cluster better, because it is the same on all nodes.
 		o.ClusterName = b.clientAddress

@@ -395,7 +395,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
 		API: b.api, Listeners: b.listeners.Servers, Budget: b.clientWork.budget, Scheduler: b.clientWork.scheduler, Bridge: b.bridge, Backups: &b.backups,
 		Mirrors: b.mirrors, Partitions: &b.events.Counters, BalancerStatus: b.balancer.Status, Certificates: b.certificateChains,
-		RouteWarning: b.member.RouteWarning, Clock: b.time.Times, Clocks: b.time.View,
+		RouteWarning: b.member.RouteWarning, Clock: b.time.Times, Clocks: b.time.View, Connect: b.newConnectWatcher(),
 	})
 	b.checker = &checks.Checker{Options: checks.Options{
 		Sources: b.metricSources.Load(), Self: b.NodeID(), Accounts: b.clientWork.accounts, Keystores: b.keystores, OpenFiles: b.opts.OpenFiles,

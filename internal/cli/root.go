@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/configcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/connectorcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/consolecmd"
 	"github.com/barnabas-log/barnabas/internal/cli/contextcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/dafkacmd"
@@ -154,7 +155,7 @@ func addCommands(root *cobra.Command) {
 	}
 	section := func(title string, commands ...*cobra.Command) { cmdline.AddSection(root, title, commands...) }
 	section("Basic", servecmd.New(), topic, recordcmd.NewProduce(), recordcmd.NewConsume(), recordcmd.NewTail(), groupcmd.New())
-	section("Record", recordcmd.NewCopy(), recordcmd.NewDeadLetters())
+	section("Record", recordcmd.NewCopy(), recordcmd.NewDeadLetters(), connectorcmd.New())
 	section("Cluster", clustercmd.New(), nodecmd.New(), configcmd.New(), partitioncmd.New(), mirrorcmd.New(), applycmd.NewApply(), applycmd.NewExport())
 	section("Security", securitycmd.NewUser(), securitycmd.NewACL(), configcmd.NewQuota())
 	section("Diagnostic", doctorcmd.New(), topcmd.New(), historycmd.New(), usagecmd.New(), consolecmd.New(), txncmd.New(), logcmd.New(), benchcmd.New())

@@ -2,7 +2,6 @@ package clientconfig
 
 import (
 	"cmp"
-	"crypto/tls"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -41,12 +40,7 @@ func (p *Properties) readRegistry(s *Settings) {
 func (s *Settings) RegistryTransport() (_ http.RoundTripper, err error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	if files := s.RegistryTLS; files != nil {
-		c := &tls.Config{MinVersion: tls.VersionTLS12}
-		if c.RootCAs, err = files.roots(); err == nil {
-			c.Certificates, err = files.certificates()
-		}
-		transport.TLSClientConfig = c
-		if err != nil {
+		if transport, err = files.httpTransport(); err != nil {
 			return nil, fmt.Errorf("schema.registry.ssl: %w", err)
 		}
 	}

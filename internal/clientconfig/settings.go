@@ -55,6 +55,8 @@ type Settings struct {
 	// RegistryTLS holds the certificate files for that registry, or is nil.
 	RegistryTLS    *Settings       `yaml:"-"`
 	RegistryBearer *RegistryBearer `yaml:"-"`
+	// Connect says how to reach the Kafka Connect workers that use the cluster.
+	Connect Connect `yaml:"connect,omitempty"`
 	// Acks, Compression and Isolation are defaults for the flags of those names. Group is group.id.
 	Acks, Compression, Isolation, Group string `yaml:"-"`
 
@@ -79,6 +81,7 @@ func (s *Settings) Over(base *Settings) *Settings {
 			to.Field(i).Set(from.Field(i))
 		}
 	}
+	merged.Connect = s.Connect.over(base.Connect)
 	return &merged
 }
 
@@ -107,7 +110,7 @@ func (s *Settings) getenv(name string) string {
 
 // resolvePaths resolves relative file names with a function.
 func (s *Settings) resolvePaths(resolve func(path string) string) {
-	for _, path := range []*string{&s.CA, &s.Cert, &s.Key, &s.CRL, &s.PasswordFile} {
+	for _, path := range []*string{&s.CA, &s.Cert, &s.Key, &s.CRL, &s.PasswordFile, &s.Connect.CA, &s.Connect.Cert, &s.Connect.Key, &s.Connect.PasswordFile} {
 		if *path != "" && !filepath.IsAbs(*path) {
 			*path = resolve(*path)
 		}

@@ -248,7 +248,7 @@ func (b *Broker) fill() {
 func (b *Broker) check() error {
 	topic, topicErr := ResolveTopic(b, nil)
 	b.Topic = topic
-	errs := []error{b.fillIdentity(), b.fillListeners(), b.fillPerIP(), b.fillOIDC(), b.fillExternalURL(), b.checkHTTPTLS(), b.checkCleaner(), b.checkRemoteStorage()}
+	errs := []error{b.fillIdentity(), b.fillListeners(), b.fillPerIP(), b.fillOIDC(), b.fillConnect(), b.fillExternalURL(), b.checkHTTPTLS(), b.checkCleaner(), b.checkRemoteStorage()}
 	for _, r := range b.requirements() {
 		if !r.met {
 			errs = append(errs, &InvalidError{r.message})

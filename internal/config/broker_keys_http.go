@@ -30,6 +30,23 @@ func httpRows() []row {
 			"Maximum number of REST consumer instances, event streams and partition reads on a node. Each buffers up to 4 MiB.",
 		},
 		{
+			"http.console.connect.keystore.location", String, "", nil, readOnly | ours, works,
+			"A PEM file with the certificate and the key that the console presents to the Connect workers.",
+		},
+		{
+			"http.console.connect.login", Password, null, httpLogin, readOnly | ours, works,
+			"NAME:PASSWORD for the Connect workers' basic authentication.",
+		},
+		{
+			"http.console.connect.truststore.location", String, "", nil, readOnly | ours, works,
+			"A PEM file with the CAs of the Connect workers' certificates. The default is the system's CAs.",
+		},
+		{
+			"http.console.connect.url", String, "", nil, readOnly | ours, works,
+			"The URL of a Kafka Connect worker's REST API, or several of one Connect cluster, separated by commas. " +
+				"It lets users with ALTER on the cluster manage connectors in the console.",
+		},
+		{
 			"http.console.oidc.allowed.groups", List, "", nil, readOnly | ours, works,
 			"The issuer's groups whose members may log in to the console, besides http.console.oidc.allowed.users. Write a comma in a name as %2C.",
 		},

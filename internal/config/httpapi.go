@@ -21,6 +21,7 @@ type HTTPAPI struct {
 	ConsumerIdleTimeout time.Duration // http.api.consumer.idle.timeout.ms
 	ConsoleReadOnly     bool          // http.console.read.only
 	OIDC                OIDC
+	Connect             Connect
 }
 
 // OIDC holds the settings http.console.oidc.*. The login is off if IssuerURL is empty.

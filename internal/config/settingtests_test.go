@@ -65,6 +65,7 @@ func proofs() map[string]string {
 		"test/httpapi.TestConsoleOIDCLogin":                           "http.console.oidc.issuer.url http.console.oidc.client.id http.console.oidc.client.secret http.console.oidc.user.claim http.console.oidc.scopes http.console.oidc.groups.claim http.console.oidc.group.users",
 		"test/httpapi.TestReservedUserIsReachedOnlyByPasswordOrGroup": "sasl.oauthbearer.reserved.users",
 		"test/httpapi.TestRoleOfAClaim":                               "sasl.oauthbearer.groups.claim.name",
+		"test/httpapi.TestConnectWorkerWithTLSAndLogin":               "http.console.connect.url http.console.connect.login http.console.connect.truststore.location http.console.connect.keystore.location",
 		"test/httpapi.TestConsoleReadOnly":                            "http.console.read.only",
 		"broker.TestRevokedClientsAreDisconnected":                    "ssl.crl.location",
 		"broker.TestPasswordsNeedTLS":                                 "http.plaintext.passwords.enable http.tls.optional",

@@ -40,6 +40,11 @@ var untimedCommands = []untimed{
 		"serve", "console", "dev cluster", "dev test", "shell",
 	}},
 	{"It only reads or edits the clusters file.", []string{"context add", "context list", "context show", "context use"}},
+	{"BenchmarkConnectList in internal/test/httpapi measures the list, whose code describe shares.", []string{"connect list", "connect describe"}},
+	{"It sends a few requests to a Connect worker, whose time is the worker's.", []string{
+		"connect config", "connect offsets", "connect plugins", "connect create", "connect edit", "connect pause", "connect stop", "connect resume",
+		"connect restart", "connect reset-offsets", "connect delete",
+	}},
 	{"-mirror measures mirrors.", []string{
 		"mirror create", "mirror delete", "mirror failover", "mirror pause", "mirror promote", "mirror prune", "mirror resume", "mirror status",
 		"mirror update", "mirror verify",

@@ -27,6 +27,7 @@ func StatedJobs() []string {
 		"topic delete", "topic trim", "topic purge", "schema delete", "usage erase", "log compact", "log repair", "config unset",
 		"group delete", "group delete-offsets", "group reset-offsets", "group seek", "rollback", "dead-letters", "txn abort", "txn fence",
 		"mirror delete", "mirror failover", "mirror prune", "partition elect", "chain shrink", "cluster drain", "cluster rebalance",
+		"connect edit", "connect pause", "connect stop", "connect restart", "connect reset-offsets", "connect delete",
 	}
 }
 

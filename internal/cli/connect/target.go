@@ -77,7 +77,7 @@ func (f *Flags) overNamedCluster(s *clientconfig.Settings, isNamedByFlag bool) (
 // isEntryFor reports whether an entry lists one of the brokers, or has only credentials and so belongs to no cluster.
 func isEntryFor(entry *clientconfig.Settings, brokers []string) bool {
 	if len(entry.Brokers) == 0 {
-		return entry.Registry == ""
+		return entry.Registry == "" && entry.Connect.URL == ""
 	}
 	listed, _ := brokerAddresses(entry.Brokers) // Invalid addresses match nothing, and are reported if they are used.
 	given, _ := brokerAddresses(brokers)

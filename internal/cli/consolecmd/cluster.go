@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/connect/worker"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/usage"
 	"github.com/barnabas-log/barnabas/internal/web/console"
@@ -80,11 +81,14 @@ func (f *flags) optionsFor(cmd *cobra.Command, c *connect.Flags) (console.Option
 		registry.Warn = func(warning string) { cmd.PrintErrln("barnabas: warning:", warning) }
 		options.Registry = func(*gateway.Caller) *serde.Registry { return registry }
 	}
-	return options, nil
+
+	client, err := c.OpenConnectWorker()
+	options.Connect = console.Connect{StatusTopic: c.Resolved.Connect.StatusTopic, Worker: func() (*worker.Client, error) { return client, nil }}
+	return options, err
 }
 
-// hasCredentials reports whether the console could do more than a visitor who connects to the cluster or the registry directly.
+// hasCredentials reports whether the console could do more than a visitor who connects to the cluster, the registry or Connect directly.
 func hasCredentials(c *connect.Flags) bool {
 	hasCertificate := c.Conn.TLS != nil && (len(c.Conn.TLS.Certificates) > 0 || c.Conn.TLS.GetClientCertificate != nil)
-	return c.Conn.SASL != nil || hasCertificate || strings.Contains(c.Registry, "@")
+	return c.Conn.SASL != nil || hasCertificate || strings.Contains(c.Registry, "@") || c.Resolved.Connect.HasCredentials()
 }

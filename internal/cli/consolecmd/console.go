@@ -59,6 +59,7 @@ URL across restarts, set BARNABAS_CONSOLE_LOGIN to NAME:PASSWORD, which visitors
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	f.AddForSeveral(cmd)
+	f.AddConnectFlags(cmd)
 	cmd.Flags().StringVar(&f.listen, "listen", "127.0.0.1:9645", "`HOST:PORT` to serve the console on")
 	cmd.Flags().StringVar(&f.externalURL, "external-url", "", "`URL` under which a reverse proxy serves the console, with any path prefix")
 	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "reject all changes")

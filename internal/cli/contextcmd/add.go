@@ -52,6 +52,7 @@ has it, or let each command ask for it.`,
 	flags.StringVar(&entry.PasswordVariable, "password-env", "", "`name` of the environment variable that has the user's password")
 	flags.StringVar(&entry.PasswordFile, "password-file", "", "`file` whose first line is the user's password")
 	flags.StringVar(&entry.Registry, "registry", "", "`URL` of a Confluent-compatible schema registry")
+	flags.StringVar(&entry.Connect.URL, "connect-url", "", "`URL` of a Kafka Connect worker's REST API")
 	flags.BoolVar(&entry.ReadOnly, "read-only", false, "make commands and the console reject all changes to the cluster")
 	flags.BoolVar(&isDefault, "default", false, "also make it the default cluster")
 	cmdline.Alias(flags, "brokers", "bootstrap-server")
@@ -79,6 +80,9 @@ func complete(entry *clientconfig.Settings) (err error) {
 		if _, err := serde.New(entry.Registry, 0); err != nil {
 			return misuse.Errorf("the address of the schema registry: %w", err)
 		}
+	}
+	if _, err := entry.Connect.URLs(false); err != nil {
+		return misuse.Errorf("%w", err)
 	}
 
 	for _, path := range []*string{&entry.CA, &entry.Cert, &entry.Key, &entry.PasswordFile} {

@@ -30,6 +30,7 @@ type summary struct {
 	// SecretFrom says where the password or token is.
 	SecretFrom string `json:"secretFrom,omitempty"`
 	Registry   string `json:"registry,omitempty"`
+	Connect    string `json:"connect,omitempty"`
 }
 
 func summarize(clusters *clientconfig.Clusters, name string) summary {
@@ -37,6 +38,7 @@ func summarize(clusters *clientconfig.Clusters, name string) summary {
 	s := summary{
 		Name: name, IsDefault: name == clusters.Default, IsReadOnly: entry.ReadOnly, Brokers: []string{},
 		TLS: entry.UsesTLS(), SASL: entry.SASL, User: entry.User, SecretFrom: entry.SecretSource(), Registry: withoutLogin(entry.Registry),
+		Connect: withoutLogin(entry.Connect.URL),
 	}
 	for _, address := range entry.Brokers {
 		s.Brokers = append(s.Brokers, withoutLogin(address))
@@ -131,6 +133,7 @@ func printEntry(out io.Writer, file string, s summary) error {
 		{"user", s.User},
 		{"secret from", s.SecretFrom},
 		{"registry", s.Registry},
+		{"connect", s.Connect},
 		{"file", file},
 	} {
 		if line[1] != "" {

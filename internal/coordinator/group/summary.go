@@ -1,6 +1,7 @@
 package group
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -38,6 +39,15 @@ type Summary struct {
 	Topics      []TopicPositions
 	// Omitted are the groups that [Summarize.OmitsIdle] has selected.
 	Omitted []string
+	// ConnectWorkers has the members of the groups of Kafka Connect's workers, by group. It has no empty group.
+	ConnectWorkers map[string][]ConnectWorker
+}
+
+// ConnectWorker is a member of a group with the protocol type "connect".
+type ConnectWorker struct {
+	ClientID string
+	// Metadata is that of the member's preferred protocol. It must not be changed.
+	Metadata []byte
 }
 
 // TypeAndState are a group's type and state, as ListGroups names them.
@@ -63,6 +73,9 @@ func (m *Machine) summarize(q Summarize) *Summary {
 	for _, g := range m.groups {
 		listed := m.protocolOf(g).listing(g)
 		s.Counts[TypeAndState{listed.GroupType, listed.GroupState}]++
+		if listed.ProtocolType == "connect" && g.classic != nil {
+			s.addConnectWorkers(g)
+		}
 		switch activity := m.activityOf(g); {
 		case activity == Idle && q.OmitsIdle != nil && q.OmitsIdle(g.id):
 			s.Omitted = append(s.Omitted, g.id)
@@ -73,6 +86,20 @@ func (m *Machine) summarize(q Summarize) *Summary {
 		}
 	}
 	return s
+}
+
+func (s *Summary) addConnectWorkers(g *group) {
+	if s.ConnectWorkers == nil {
+		s.ConnectWorkers = map[string][]ConnectWorker{}
+	}
+	for _, id := range slices.Sorted(maps.Keys(g.classic.members)) {
+		member := g.classic.members[id]
+		worker := ConnectWorker{ClientID: member.clientID}
+		if len(member.protocols) > 0 {
+			worker.Metadata = member.protocols[0].Metadata
+		}
+		s.ConnectWorkers[g.id] = append(s.ConnectWorkers[g.id], worker)
+	}
 }
 
 func (m *Machine) activityOf(g *group) Activity {

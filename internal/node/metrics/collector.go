@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/mirror/control"
+	"github.com/barnabas-log/barnabas/internal/node/connectwatch"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/server/admission"
@@ -71,6 +72,7 @@ type Sources struct {
 	Scheduler  *admission.Scheduler
 	Bridge     *bridge.Bridge // Nil without dafka.enable.
 	Mirrors    *control.Service
+	Connect    *connectwatch.Watcher
 	Backups    *uploader.Counters
 	Partitions *active.Counters
 	// BalancerStatus returns nil unless this node runs the balancer.

@@ -47,6 +47,7 @@ func (s *Sources) EachLag(visit func(group, topic string, records int64)) {
 func (c *scrape) collectGroups(s sink) {
 	selected := c.selectLags()
 	collectGroupStates(s, selected.summaries)
+	c.collectConnect(s, selected.summaries)
 	times, isActive := c.findUnreadTimes(selected.shown), map[string]bool{}
 	now := c.Clock.Or(c.now()).Now
 	for i, l := range selected.shown {

@@ -77,6 +77,14 @@ func (a *API) Permits(client acl.Client, action acl.Action) bool {
 	return a.auth.authorizer().Decide(client, action).Allowed
 }
 
+// IsAdministrator reports whether a client has authenticated, and has Alter on the cluster through an ACL, a role or super.users.
+// A cluster that is merely open has no administrators. It audits nothing.
+func (a *API) IsAdministrator(client acl.Client) bool {
+	d := a.auth.authorizer().Decide(client, acl.Perform(acl.Alter, acl.Cluster, acl.ClusterName))
+	isGranted := d.Reason == acl.ByACL || d.Reason == acl.ByRole || d.Reason == acl.BySuperUser
+	return client.User != usage.Anonymous && d.Allowed && isGranted
+}
+
 // SeesAllNames reports whether a client may read all that the node's log can show of single resources: their names, and the
 // settings of topics and groups. It audits nothing.
 func (a *API) SeesAllNames(client acl.Client) bool {

@@ -69,8 +69,9 @@ func TestConsoleDemandsTheProtocolsRights(t *testing.T) {
 		{
 			"alter the cluster",
 			[][2]int8{{whole, admin.ACLOperationAlter}, {whole, admin.ACLOperationClusterAction}},
-			nil, "",
-			"/users /users/delete /acls /acls/delete /cluster/rebalance /cluster/reassignments/cancel /cluster/nodes/{node}/drain",
+			nil, "/connector/settings",
+			"/users /users/delete /acls /acls/delete /cluster/rebalance /cluster/reassignments/cancel /cluster/nodes/{node}/drain /connectors" +
+				" /connector/settings /connector/pause /connector/stop /connector/resume /connector/restart /connector/reset-offsets /connector/delete",
 		},
 		{"alter the cluster's settings", [][2]int8{{whole, admin.ACLOperationAlterConfigs}}, nil, "", "/quotas /quotas/delete /cluster/nodes/{node}/undrain"},
 	}

@@ -109,7 +109,7 @@ func TestConsoleGivesNothingToUsersWithoutRights(t *testing.T) {
 
 	// These pages list only what the user may describe, or are empty forms.
 	open := strings.Fields(`/console /console/offsets /console/topics /console/new-topic /console/deleted-topics /console/groups /console/transactions
-		/console/cluster /console/cluster/history /console/cluster/nodes/{node} /console/schemas`)
+		/console/cluster /console/cluster/history /console/cluster/nodes/{node} /console/schemas /console/connectors`)
 	for _, pattern := range console.Patterns() {
 		request, form := consoleRequest(pattern)
 		n.do("", request, form).expect(t, 401, `"error_code":40101`)
@@ -119,7 +119,7 @@ func TestConsoleGivesNothingToUsersWithoutRights(t *testing.T) {
 			if r.status != 200 || regexp.MustCompile(`>[^<]*classified|topics/classified`).MatchString(r.body) {
 				t.Errorf("%s: %d %s", pattern, r.status, r.body)
 			}
-		case r.status != 403 && !(r.status == 404 && pattern == "GET /console/cluster/dafka"):
+		case r.status != 403 && !(r.status == 404 && (pattern == "GET /console/cluster/dafka" || pattern == "GET /console/connector")):
 			t.Errorf("%s: got %d %.300s, want 403", pattern, r.status, r.body)
 		}
 	}

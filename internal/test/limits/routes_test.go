@@ -66,14 +66,17 @@ func consoleForms() map[string][]shape {
 		"topics/{topic}/import": {
 			{"file=", `{"value":1}`, ""}, {`file={"value":1,"headers":{"":[`, `"",`, `""]}}`}, {`file={"value":[`, "0,", "0]}"},
 		},
-		"group/reset": {{"id=g&offsets=", "t+0+0\n", ""}},
-		"schemas":     {{"subject=s&schema=1&references=", "a+b+1\n", ""}},
+		"group/reset":        {{"id=g&offsets=", "t+0+0\n", ""}},
+		"connectors":         {{"settings={", `"#":0,`, `"":0}`}},
+		"connector/settings": {{"name=c&settings={", `"#":0,`, `"":0}`}},
+		"schemas":            {{"subject=s&schema=1&references=", "a+b+1\n", ""}},
 	}
 	for _, withoutLists := range strings.Fields(`
 		login logout deleted-topics/undelete deleted-topics/purge cluster/history/undo
 		topics/{topic}/delete topics/{topic}/trim topics/{topic}/partitions topics/{topic}/settings topics/{topic}/dead-letters
 		topics/{topic}/records/{partition}/{offset} group/delete transactions/abort
 		cluster/nodes/{node}/drain cluster/nodes/{node}/undrain cluster/rebalance cluster/reassignments/cancel
+		connector/pause connector/stop connector/resume connector/restart connector/reset-offsets connector/delete
 		schema/compatibility schema/delete users users/delete acls acls/delete quotas quotas/delete`) {
 		forms[withoutLists] = nil
 	}

@@ -48,6 +48,8 @@ type Options struct {
 	LoggedIn    func(oauth.User)
 	// Issuers returns those that Node trusts. It is set if OIDC is.
 	Issuers func() []string
+	// Connect says how to reach Kafka Connect.
+	Connect Connect
 	// Dafka describes the Dafka bridge of Node. It is nil if there is no bridge.
 	Dafka func() Dafka
 }
@@ -208,6 +210,18 @@ func routes() map[string]func(*request) error {
 		"POST /console/schemas":              (*request).registerSchema,
 		"POST /console/schema/compatibility": (*request).setCompatibility,
 		"POST /console/schema/delete":        (*request).deleteSubject,
+
+		"GET /console/connectors":               (*request).showConnectors,
+		"POST /console/connectors":              (*request).createConnector,
+		"GET /console/connector":                (*request).showConnector,
+		"GET /console/connector/settings":       (*request).showConnectorForm,
+		"POST /console/connector/settings":      (*request).editConnector,
+		"POST /console/connector/pause":         (*request).pauseConnector,
+		"POST /console/connector/stop":          (*request).stopConnector,
+		"POST /console/connector/resume":        (*request).resumeConnector,
+		"POST /console/connector/restart":       (*request).restartConnector,
+		"POST /console/connector/reset-offsets": (*request).resetConnectorOffsets,
+		"POST /console/connector/delete":        (*request).deleteConnector,
 
 		"GET /console/users":          (*request).showUsers,
 		"POST /console/users":         (*request).setPassword,

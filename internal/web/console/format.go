@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/connect/connectors"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
 	"github.com/barnabas-log/barnabas/model"
@@ -37,6 +38,7 @@ func templateFuncs() template.FuncMap {
 		"url": withQuery, "topicURL": topicURL, "groupURL": groupURL, "post": postAttributes, "refresh": refreshAttributes,
 		"refreshEvery": refreshEveryAttributes, "rate": formatRate, "seconds": formatSeconds,
 		"byCause": findingsByCause, "beginsWithPartition": beginsWithPartition,
+		"connectTone": connectTone, "connectValue": connectors.ShowValue,
 		"list": func(items ...any) []any { return items },
 	}
 }

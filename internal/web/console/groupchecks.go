@@ -29,16 +29,16 @@ const concurrentChecks = 8
 func (r *request) checkGroups(rows []*groupRow) {
 	ctx, cancel := context.WithTimeout(r.ctx, incomplete.ResponseLimit)
 	defer cancel()
-	a := r.promptReader()
+	a, sinks := r.promptReader(), new(facts.Sinks)
 	parallel.For(concurrentChecks, len(rows), func(i int) {
 		if row := rows[i]; !row.LacksOffsets && ctx.Err() == nil {
-			row.Check = checkGroup(ctx, a, row)
+			row.Check = checkGroup(ctx, a, row, sinks)
 		}
 	})
 }
 
-func checkGroup(ctx context.Context, a *admin.Client, row *groupRow) groupCheck {
-	report := facts.NamedGroup(ctx, a, row.Group, row.offsets)
+func checkGroup(ctx context.Context, a *admin.Client, row *groupRow, sinks *facts.Sinks) groupCheck {
+	report := facts.NamedGroup(ctx, a, row.Group, row.offsets, sinks)
 	lacksFacts := slices.ContainsFunc(report.Notes, func(n finding.Finding) bool { return n.Kind == notes.Unchecked })
 	return groupCheck{
 		LagSeconds: report.LagSeconds,

@@ -52,7 +52,7 @@ type view struct {
 
 // sections maps the first path element after /console to the entry of the navigation.
 var sections = map[string]string{
-	"": "overview", "new-topic": "topics", "deleted-topics": "topics", "group": "groups", "schema": "schemas", "new-schema": "schemas",
+	"": "overview", "new-topic": "topics", "deleted-topics": "topics", "group": "groups", "connector": "connectors", "schema": "schemas", "new-schema": "schemas",
 	"users": "security", "acls": "security", "quotas": "security", "rules": "security",
 }
 

@@ -183,6 +183,8 @@ var doneMessages = map[string]string{
 	"undeleted": "Undeleted.", "purged": "Erased.", "undone": "Undone.",
 	"created": "Created.", "deleted": "Deleted.", "saved": "Saved.", "sent": "The record was sent.", "reset": "The offsets were reset.",
 	"aborted": "The transaction was aborted.", "started": "Started.", "canceled": "The reassignments were canceled.",
+	"requested":         "The workers have accepted the change. The state follows in a moment.",
+	"unchanged":         "The connector already has these settings.",
 	"sent-once":         "The record was sent once, although its form was submitted again.",
 	"none-canceled":     "No reassignment was in progress, so nothing was canceled.",
 	"sent-unmarked":     "The record was sent. The dead letter could not be marked as sent, so it still counts as waiting.",
@@ -193,6 +195,8 @@ var doneMessages = map[string]string{
 type confirmation struct {
 	Title, Button string
 	Effects       []string
+	// Details are lines that are shown as they are.
+	Details []string
 	// Phrase, if set, must be typed to confirm.
 	Phrase string
 

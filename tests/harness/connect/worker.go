@@ -29,6 +29,8 @@ type Options struct {
 	Group string
 	// Properties are further lines of the worker's configuration, and take precedence. "listeners" must name one URL, with a port.
 	Properties []string
+	// JVM has further options for Java.
+	JVM []string
 	// Debezium adds Debezium's PostgreSQL connector.
 	Debezium bool
 }
@@ -62,7 +64,7 @@ func StartWorker(t *testing.T, o Options) *Worker {
 	must(t, os.WriteFile(config, []byte(strings.Join(properties, "\n")+"\n"), 0o644))
 	must(t, os.WriteFile(logConfig, []byte(logProperties), 0o644))
 	args := []string{"-Dlog4j2.configurationFile=" + logConfig, "-cp", classPath, "org.apache.kafka.connect.cli.ConnectDistributed", config}
-	must(t, w.process.Start(exec.Command("java", slices.Concat(kafka.SmallJVM(), args)...)))
+	must(t, w.process.Start(exec.Command("java", slices.Concat(kafka.SmallJVM(), o.JVM, args)...)))
 	t.Cleanup(func() {
 		_ = w.process.Kill() // It fails if the test has already stopped the worker.
 		if t.Failed() {

@@ -67,6 +67,7 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 	d.checkClients(ctx, a)
 	d.checkTransactions(ctx, a)
 	d.checkApplications(ctx, a)
+	d.checkConnectors(ctx, a)
 	return seen
 }
 

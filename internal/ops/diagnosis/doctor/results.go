@@ -56,7 +56,7 @@ func (all Results) MarshalJSON() ([]byte, error) {
 	}
 	return finding.MarshalAs(all, func(r Result) view {
 		v := view{r.Check, r.Label(), r.Evidence, r.Advice(), r.Command, r.Kind, r.Runbook, ""}
-		if slices.Contains([]string{clientsCheck, transactionsCheck, applicationsCheck}, r.Check) {
+		if slices.Contains([]string{clientsCheck, transactionsCheck, applicationsCheck, connectorsCheck}, r.Check) {
 			v.Kind, v.NoteKind = "", r.Kind
 		}
 		return v

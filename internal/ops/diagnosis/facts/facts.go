@@ -22,6 +22,8 @@ type examiner struct {
 	a *admin.Client
 	// isAfterTest is [notes.Group.IsAfterTest].
 	isAfterTest bool
+	// sinks is nil if no notes on connectors are wanted.
+	sinks *Sinks
 }
 
 // examineLogs asks the leaders, and adds the transactions that the user may describe.

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/clients"
+	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/finding"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/notes"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/groups"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
@@ -38,7 +39,7 @@ type GroupReport struct {
 
 // Group diagnoses a group, and sets the lag in time of its offsets. They must have been measured.
 func Group(ctx context.Context, a *admin.Client, g admin.Group, offsets []groups.Offset) GroupReport {
-	return examiner{a: a}.group(ctx, g, offsets)
+	return examiner{a: a, sinks: new(Sinks)}.group(ctx, g, offsets)
 }
 
 func (e examiner) group(ctx context.Context, g admin.Group, offsets []groups.Offset) GroupReport {
@@ -62,31 +63,37 @@ func (e examiner) group(ctx context.Context, g admin.Group, offsets []groups.Off
 		facts.History, historyErr = history(ctx, e.a, g.Group)
 		facts.LogStarts = logStarts(ctx, e.a, facts.FirstCommits())
 	})
+	var sinkNotes []finding.Finding
+	asking.Go(func() { sinkNotes = e.sinks.notes(ctx, e.a, g) })
 	probes := laggingProbes(offsets)
 	found := e.examineLogs(ctx, probes, listLogs)
 	asking.Wait()
 
 	facts.Positions = found.applyTo(offsets)
 	r := newGroupReport(facts, historyErr)
-	r.Notes = append(r.Notes, uncheckedPartitions(len(probes)-len(found))...)
+	r.Notes = slices.Concat(sinkNotes, r.Notes, uncheckedPartitions(len(probes)-len(found)))
 	r.LagSeconds = groups.LagSeconds(offsets)
 	return r
 }
 
-// NamedGroup is [Group] for a caller that has not described the group.
-func NamedGroup(ctx context.Context, a *admin.Client, name string, offsets []groups.Offset) GroupReport {
+// NamedGroup is [Group] for a caller that has not described the group. The calls for one list of groups share sinks.
+func NamedGroup(ctx context.Context, a *admin.Client, name string, offsets []groups.Offset, sinks *Sinks) GroupReport {
+	e := examiner{a: a, sinks: sinks}
 	found, err := groups.Find(ctx, a.Prompt(incomplete.ResponseLimit), name)
 	if err == nil {
-		return Group(ctx, a, found.Group, offsets)
+		return e.group(ctx, found.Group, offsets)
 	}
 
-	r := Group(ctx, a, admin.Group{Group: name}, offsets)
+	r := e.group(ctx, admin.Group{Group: name}, offsets)
 	r.Notes = append(r.Notes, unchecked("the group's members, which could not be described"))
 	return r
 }
 
 // MissingGroup diagnoses a group that does not exist. Its offsets may have expired, or its topic may be misspelled. If the coordinator does not say, there are no notes.
 func MissingGroup(ctx context.Context, a *admin.Client, name string) GroupReport {
+	if failed := new(Sinks).notes(ctx, a, admin.Group{Group: name}); slices.ContainsFunc(failed, finding.Finding.IsFault) {
+		return GroupReport{Notes: failed} // A sink that fails at its start never joins its group.
+	}
 	remembered, err := history(ctx, a, name)
 	if err != nil {
 		return GroupReport{}

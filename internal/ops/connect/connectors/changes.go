@@ -1,0 +1,322 @@
+package connectors
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/history"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/connect/secrets"
+	"github.com/barnabas-log/barnabas/internal/ops/connect/status"
+	"github.com/barnabas-log/barnabas/internal/ops/connect/worker"
+)
+
+// Manager uses a worker's REST API.
+type Manager struct {
+	admin  *admin.Client
+	worker *worker.Client
+}
+
+// Manage returns a Manager, if the worker uses the cluster of a.
+func Manage(ctx context.Context, a *admin.Client, w *worker.Client) (*Manager, error) {
+	if err := checkCluster(ctx, a, w); err != nil {
+		return nil, err
+	}
+	return &Manager{a, w}, nil
+}
+
+// RejectedError is a change that cannot be made as it was asked for.
+type RejectedError struct {
+	// Reasons has a line for each fault.
+	Reasons []string
+}
+
+func (e *RejectedError) Error() string { return strings.Join(e.Reasons, "\n") }
+
+func reject(format string, args ...any) error {
+	return &RejectedError{[]string{fmt.Sprintf(format, args...)}}
+}
+
+// existing is a connector's stored configuration.
+type existing struct {
+	settings secrets.Settings
+	rules    secrets.Rules
+}
+
+func (m *Manager) find(ctx context.Context, name string) (c existing, err error) {
+	if c.settings, err = m.worker.Settings(ctx, name); err == nil {
+		c.rules, err = m.worker.Rules(ctx, c.settings)
+	}
+	return c, hideIn(err, c.hider())
+}
+
+func (c existing) hider() func(string) string { return c.rules.Hider(c.settings) }
+
+// Settings returns a connector's settings without their secrets.
+func (m *Manager) Settings(ctx context.Context, name string) (secrets.Settings, error) {
+	c, err := m.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return c.rules.Hide(c.settings), nil
+}
+
+// Plugins returns the classes of which connectors can be created.
+func (m *Manager) Plugins(ctx context.Context) ([]worker.Plugin, error) {
+	plugins, err := m.worker.Plugins(ctx)
+	return plugins, hideIn(err, secrets.HideCredentials)
+}
+
+// Change is a change that has been checked, and not made yet.
+type Change struct {
+	// Effects say what the user should confirm. Each starts in lower case. A change without any needs no question.
+	Effects []string
+	// Details has a line for each setting or offset that changes.
+	Details []string
+	// RemovesSettings means that an edit drops a setting.
+	RemovesSettings bool
+
+	entry history.Entry
+	hide  func(string) string
+	apply func(context.Context) error
+}
+
+func (c existing) change(action history.Action, name string, apply func(context.Context) error, effects ...string) *Change {
+	return &Change{Effects: effects, entry: history.Entry{Action: action, Type: history.TypeConnector, Name: name}, hide: c.hider(), apply: apply}
+}
+
+func (c *Change) record(key string, before, after *string) {
+	c.entry.Changes = append(c.entry.Changes, history.Change{Key: key, Before: before, After: after})
+}
+
+// recordTimeout limits the entry in the history, which is written even if the change has used up its time.
+const recordTimeout = 5 * time.Second
+
+// Apply makes a change, and puts it on record in the cluster's history and audit log. unrecorded says why that has failed. It is nil
+// on Kafka, which has no history.
+func (m *Manager) Apply(ctx context.Context, c *Change) (unrecorded, err error) {
+	err = hideIn(c.apply(ctx), c.hide)
+	switch {
+	case worker.MayHaveApplied(err):
+		c.record("outcome", nil, new("unknown"))
+		err = fmt.Errorf("%w; the change may still take effect, so check the connector before you repeat it", err)
+	case err != nil:
+		return nil, err
+	}
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	defer cancel()
+	if failure := history.Report(ctx, m.admin.Cluster(), c.entry); failure != nil {
+		unrecorded = fmt.Errorf("the change is missing from the cluster's history: %w", failure)
+	}
+	return unrecorded, err
+}
+
+// Create plans a new connector. Its name is among the settings.
+func (m *Manager) Create(ctx context.Context, settings secrets.Settings) (*Change, error) {
+	name := NameIn(settings)
+	if name == "" {
+		return nil, reject("the settings lack the connector's %q", NameSetting)
+	}
+	settings = maps.Clone(settings)
+	settings[NameSetting] = &name
+
+	switch _, err := m.find(ctx, name); {
+	case err == nil:
+		return nil, reject("the connector %s already exists: edit it instead", phrase.Printable(name))
+	case !worker.IsNotFound(err):
+		return nil, err
+	}
+	return m.configure(ctx, history.ConnectorCreated, name, existing{}, settings, m.worker.Create)
+}
+
+// Edit plans new settings for a connector. edit gets a copy of the present ones, without their secrets, and returns the new ones.
+// A secret that it leaves hidden is kept. Edit returns nil if nothing would change.
+func (m *Manager) Edit(ctx context.Context, name string, edit func(secrets.Settings) (secrets.Settings, error)) (*Change, error) {
+	old, err := m.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	settings, err := edit(old.rules.Hide(old.settings))
+	if err != nil {
+		return nil, err
+	}
+	if other := settings[NameSetting]; other != nil && *other != name {
+		return nil, reject("the settings are for the connector %s, and a connector cannot be renamed", phrase.Printable(*other))
+	}
+	settings[NameSetting] = &name
+
+	c, err := m.configure(ctx, history.ConnectorChanged, name, old, settings, m.worker.Configure)
+	if c != nil {
+		c.Effects = []string{"this restarts the connector " + phrase.Printable(name) + " and its tasks with the new settings"}
+	}
+	return c, err
+}
+
+// configure checks new settings with Connect's own validation.
+func (m *Manager) configure(
+	ctx context.Context, action history.Action, name string, old existing, edited secrets.Settings,
+	store func(context.Context, string, secrets.Settings) error,
+) (*Change, error) {
+	if class := edited[worker.ClassSetting]; class == nil || *class == "" {
+		return nil, reject("the settings lack %q", worker.ClassSetting)
+	}
+	// Validation connects to the address in the settings, so the secrets must be safe before it.
+	settings, err := old.rules.Keep(old.settings, edited)
+	if err != nil {
+		return nil, reject("%v", err)
+	}
+	changed := secrets.Changed(old.settings, settings)
+	if len(changed) == 0 {
+		return nil, nil
+	}
+
+	rules, err := m.worker.Rules(ctx, settings)
+	rules.Passwords = append(rules.Passwords, old.rules.Passwords...)
+	hide := rules.Hider(old.settings, settings)
+	var faults []worker.Fault
+	if err == nil {
+		faults, err = m.worker.Validate(ctx, settings)
+	}
+	if err != nil {
+		return nil, hideIn(err, hide)
+	}
+	if len(faults) > 0 {
+		rejection := &RejectedError{[]string{"Connect rejects the settings:"}}
+		for _, fault := range faults {
+			rejection.Reasons = append(rejection.Reasons, phrase.Printable(fault.Setting+": "+hide(fault.Message)))
+		}
+		return nil, rejection
+	}
+
+	c := old.change(action, name, func(ctx context.Context) error { return store(ctx, name, settings) })
+	c.hide = hide
+	before, after := rules.Hide(old.settings), rules.Hide(settings)
+	for _, key := range changed {
+		_, isKept := after[key]
+		c.RemovesSettings = c.RemovesSettings || !isKept
+		c.record(key, before[key], after[key])
+	}
+	c.Details = c.entry.Details()
+	return c, nil
+}
+
+// Pause plans to pause a connector.
+func (m *Manager) Pause(ctx context.Context, name string) (*Change, error) {
+	return m.transition(ctx, history.ConnectorPaused, name, "pause", "this pauses the connector "+phrase.Printable(name)+whileIdle)
+}
+
+// Stop plans to stop a connector, which also removes its tasks.
+func (m *Manager) Stop(ctx context.Context, name string) (*Change, error) {
+	return m.transition(ctx, history.ConnectorStopped, name, "stop", "this stops the connector "+phrase.Printable(name)+whileIdle)
+}
+
+const whileIdle = ": it copies nothing until it is resumed, and its source must keep the data meanwhile"
+
+// Resume plans to resume a paused or stopped connector.
+func (m *Manager) Resume(ctx context.Context, name string) (*Change, error) {
+	return m.transition(ctx, history.ConnectorResumed, name, "resume")
+}
+
+func (m *Manager) transition(ctx context.Context, action history.Action, name, route string, effects ...string) (*Change, error) {
+	old, err := m.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return old.change(action, name, func(ctx context.Context) error { return m.worker.Transition(ctx, name, route) }, effects...), nil
+}
+
+// Restart plans to restart a connector and its tasks, or only those that have failed.
+func (m *Manager) Restart(ctx context.Context, name string, onlyFailed bool) (*Change, error) {
+	what := "all tasks"
+	if onlyFailed {
+		what = "the failed tasks"
+	}
+	return m.restart(ctx, name, what, func(ctx context.Context) error { return m.worker.Restart(ctx, name, onlyFailed) })
+}
+
+// RestartTask plans to restart one task.
+func (m *Manager) RestartTask(ctx context.Context, name string, task int) (*Change, error) {
+	return m.restart(ctx, name, fmt.Sprint("task ", task), func(ctx context.Context) error { return m.worker.RestartTask(ctx, name, task) })
+}
+
+func (m *Manager) restart(ctx context.Context, name, what string, apply func(context.Context) error) (*Change, error) {
+	old, err := m.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	c := old.change(history.ConnectorRestarted, name, apply,
+		"this restarts "+what+" of the connector "+phrase.Printable(name)+" from the stored offsets, so records can be repeated")
+	c.record("restarted", nil, &what)
+	return c, nil
+}
+
+// Delete plans to delete a connector. The history keeps its settings, except for the secrets.
+func (m *Manager) Delete(ctx context.Context, name string) (*Change, error) {
+	old, err := m.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	c := old.change(history.ConnectorDeleted, name, func(ctx context.Context) error { return m.worker.Delete(ctx, name) },
+		"this deletes the connector "+phrase.Printable(name)+" and its settings; its offsets and topics stay, and so does a database's replication slot")
+	shown := old.rules.Hide(old.settings)
+	for _, key := range secrets.Changed(shown, nil) {
+		c.record(key, shown[key], nil)
+	}
+	return c, nil
+}
+
+// Offsets returns a connector's offsets.
+func (m *Manager) Offsets(ctx context.Context, name string) ([]worker.Offset, error) {
+	old, err := m.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return m.offsets(ctx, name, old)
+}
+
+// offsets hides secrets too, because some plugins name a partition by its URL.
+func (m *Manager) offsets(ctx context.Context, name string, old existing) ([]worker.Offset, error) {
+	offsets, err := m.worker.Offsets(ctx, name)
+	for _, o := range offsets {
+		for _, fields := range []map[string]any{o.Partition, o.Offset} {
+			for key, value := range fields {
+				if text, ok := value.(string); ok {
+					fields[key] = secrets.HideCredentials(text)
+				}
+			}
+		}
+	}
+	return offsets, hideIn(err, old.hider())
+}
+
+// ResetOffsets plans to delete all offsets of a stopped connector. The history keeps them.
+func (m *Manager) ResetOffsets(ctx context.Context, name string) (*Change, error) {
+	old, err := m.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	state, err := m.worker.State(ctx, name)
+	if err != nil {
+		return nil, hideIn(err, old.hider())
+	}
+	if state != status.Stopped {
+		return nil, reject("the connector %s is %s: stop it before you reset its offsets", phrase.Printable(name), phrase.Printable(strings.ToLower(string(state))))
+	}
+	offsets, err := m.offsets(ctx, name, old)
+	if err != nil {
+		return nil, err
+	}
+
+	c := old.change(history.ConnectorOffsetsReset, name, func(ctx context.Context) error { return m.worker.ResetOffsets(ctx, name) },
+		"this deletes all offsets of the connector "+phrase.Printable(name)+": when it is resumed, it starts as a new one does, and can copy everything again")
+	for _, o := range offsets {
+		c.record(o.Partition.String(), new(o.Offset.String()), nil)
+	}
+	c.Details = c.entry.Details()
+	return c, nil
+}

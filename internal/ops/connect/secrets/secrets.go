@@ -1,0 +1,178 @@
+// Package secrets hides the credentials in a connector's settings and messages, and puts them back into edited settings. It does no I/O.
+//
+// Connect's REST API returns passwords in clear, and a plugin need not declare them. So a setting is secret if its plugin or its name
+// says so, and any other text is searched for the usual forms of credentials.
+package secrets
+
+import (
+	"cmp"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Hidden stands for a secret, as it does in the history of changes.
+const Hidden = "(hidden)"
+
+// Settings is a connector's configuration. A value can be null, which overrides its default.
+type Settings = map[string]*string
+
+// secretWords appear in the names of secrets, both of settings and of the parameters within a value.
+const secretWords = `passw(?:or)?d|passphrase|pwd|secret|token|credentials?|authorization|signature|(?:api|access|account|private|license)[._-]?key`
+
+var (
+	secretName = regexp.MustCompile(`(?i)` + secretWords + `|jaas|user[._-]?info|keyfile|[._-](?:pass|sas)$|` +
+		`(?:keystore|ssl|auth|encryption|signing|subscription|sas)[._-]?key$|(?:http|request)[\w.-]*headers$`)
+	// aboutSecret matches the names that only say where a secret is, or how it is used.
+	aboutSecret = regexp.MustCompile(`(?i)[._-](?:url|uri|endpoint|class|provider|source|type|enabled?|location|ms|seconds)$`)
+	// reference matches a value that a config provider resolves on the worker, such as ${file:/etc/db.properties:password}.
+	reference = regexp.MustCompile(`^\$\{[\w.-]+:[^{}]*\}$`)
+
+	// credentials has the forms of a secret within a text. The secret is each pattern's last group.
+	credentials = []*regexp.Regexp{
+		regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----(.*?)(?:-----END|$)`),
+		regexp.MustCompile(`(?i)(?:authorization["']?\s*[=:]\s*["']?basic|\bbearer) +([\w.~+/=-]{8,})`),
+		regexp.MustCompile(`(?i)(?:` + secretWords + `|\bsig|\bpass)(?:\\?["']\s*:|\s*=)\s*(` + parameterValue + `)`),
+		// People do not escape the passwords in URLs. Only digits before a separator are taken for a port.
+		regexp.MustCompile(`://[^\s:/?#]*:([^\s/?#;]+|\d*[^\s@/?#;\d][^\s@]*)@`),
+		regexp.MustCompile(`(?i)jdbc:oracle:\w+:[^\s/@]+/("[^"]*"|[^\s@]+)@`),
+	}
+)
+
+// parameterValue is a reference, a text in quotes or braces, or else ends where the next parameter would begin.
+const parameterValue = `\$\{[^{}]*\}|\\"[^"]*"|"(?:[^"\\]|\\.)*"|'[^']*'|\{(?:[^}]|\}\})*\}|[^\s&;]+`
+
+// Rules say which settings of one connector are secret.
+type Rules struct {
+	// Passwords are the settings to which the plugin gives the type PASSWORD.
+	Passwords []string
+}
+
+// isSecret reports whether the whole value of a setting is secret.
+func (r Rules) isSecret(name, value string) bool {
+	if value == "" || reference.MatchString(value) {
+		return false
+	}
+	return slices.Contains(r.Passwords, name) || secretName.MatchString(name) && !aboutSecret.MatchString(name)
+}
+
+func (r Rules) hideValue(name, value string) string {
+	if r.isSecret(name, value) {
+		return Hidden
+	}
+	return HideCredentials(value)
+}
+
+// Hide returns a copy of some settings without their secrets.
+func (r Rules) Hide(settings Settings) Settings {
+	shown := maps.Clone(settings)
+	for name, value := range settings {
+		if value != nil {
+			shown[name] = new(r.hideValue(name, *value))
+		}
+	}
+	return shown
+}
+
+// HideCredentials hides what has the form of a credential in a text, such as the password in a URL.
+func HideCredentials(text string) string {
+	hidden, _ := cutCredentials(text)
+	return hidden
+}
+
+// cutCredentials also returns what it has hidden.
+func cutCredentials(text string) (hidden string, found []string) {
+	for _, form := range credentials {
+		var out strings.Builder
+		end := 0
+		for _, match := range form.FindAllStringSubmatchIndex(text, -1) {
+			from, to := match[len(match)-2], match[len(match)-1]
+			secret := strings.Trim(text[from:to], `"'\`)
+			if secret == "" || reference.MatchString(secret) {
+				continue
+			}
+			found = append(found, secret)
+			out.WriteString(text[end:from] + Hidden)
+			end = to
+		}
+		text = out.String() + text[end:]
+	}
+	return text, found
+}
+
+// Hider returns a function for traces and error messages. It hides the secrets of all the settings, and what [HideCredentials] hides.
+func (r Rules) Hider(all ...Settings) func(string) string {
+	var known []string
+	for _, settings := range all {
+		for name, value := range settings {
+			if value != nil {
+				known = append(known, r.spellings(name, *value)...)
+			}
+		}
+	}
+	// One secret can contain another, so the longest goes first.
+	slices.SortFunc(known, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
+	known = slices.Compact(known)
+
+	return func(text string) string {
+		for _, secret := range known {
+			text = hideKnown(text, secret)
+		}
+		return HideCredentials(text)
+	}
+}
+
+// spellings returns the forms in which a message may quote the secrets of a setting.
+func (r Rules) spellings(name, value string) (all []string) {
+	_, found := cutCredentials(value)
+	if r.isSecret(name, value) {
+		found = append(found, value)
+		_, password, _ := strings.Cut(value, ":") // The value may have the form USER:PASSWORD.
+		found = append(found, password)
+	}
+	for _, secret := range found {
+		decoded, _ := url.PathUnescape(secret)
+		all = append(all, secret, decoded, url.QueryEscape(cmp.Or(decoded, secret)), url.QueryEscape(secret))
+		for line := range strings.Lines(secret) { // A cause has only one line of a key.
+			if len(line) >= distinctiveBytes {
+				all = append(all, strings.TrimSpace(line))
+			}
+		}
+	}
+	return slices.DeleteFunc(all, func(s string) bool { return strings.TrimSpace(s) == "" })
+}
+
+// distinctiveBytes is the length from which a secret does not occur in other words by chance.
+const distinctiveBytes = 12
+
+// hideKnown hides a short secret only where it is a whole word. The password "postgres" would otherwise show as the gap in
+// org.postgresql.Driver.
+func hideKnown(text, secret string) string {
+	if len(secret) >= distinctiveBytes {
+		return strings.ReplaceAll(text, secret, Hidden)
+	}
+	isWordAt := func(i int) bool {
+		if i < 0 || i >= len(text) {
+			return false
+		}
+		c := text[i]
+		return '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	}
+	var out strings.Builder
+	for at := 0; ; {
+		i := strings.Index(text[at:], secret)
+		if i < 0 {
+			return out.String() + text[at:]
+		}
+		from, to := at+i, at+i+len(secret)
+		if isWordAt(from-1) || isWordAt(to) {
+			out.WriteString(text[at : from+1])
+			at = from + 1
+		} else {
+			out.WriteString(text[at:from] + Hidden)
+			at = to
+		}
+	}
+}

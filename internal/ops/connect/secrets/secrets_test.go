@@ -1,0 +1,106 @@
+package secrets
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func settingsOf(pairs ...string) Settings {
+	s := Settings{}
+	for _, pair := range pairs {
+		name, value, _ := strings.Cut(pair, "=")
+		s[name] = &value
+	}
+	return s
+}
+
+func TestHideSettings(t *testing.T) {
+	rules := Rules{Passwords: []string{"magic.word"}}
+	for _, name := range strings.Fields(`magic.word database.password aws.secret.access.key consumer.override.sasl.jaas.config snowflake.private.key
+		value.converter.basic.auth.user.info gcs.credentials.json keyfile splunk.hec.token ssl.keystore.key datadog.api_key http.headers
+		azblob.account.key rabbitmq.pass`) {
+		if got := *rules.Hide(settingsOf(name + "=x"))[name]; got != Hidden {
+			t.Errorf("%s is shown as %q", name, got)
+		}
+	}
+	shown := settingsOf("key.converter=a.B", "message.key.columns=id", "transforms.x.key=id", "database.user=olga", "database.password=",
+		"sasl.oauthbearer.token.endpoint.url=https://id.example/token", "connection.password=${file:/etc/db.properties:password}",
+		"connection.url=jdbc:postgresql://db:5432/shop?user=olga@shop&password=${env:PASSWORD}", "value.converter.basic.auth.credentials.source=USER_INFO")
+	shown["errors.tolerance"] = nil
+	if diff := cmp.Diff(shown, rules.Hide(shown)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestHideCredentials(t *testing.T) {
+	for _, text := range []string{
+		"mongodb://olga:‹s3cret›@db1,db2/shop", "amqp://olga:‹p@ss›@host/", "https://olga:‹a/b›@host", "redis://:‹s3cret›@cache:6379",
+		"jdbc:mysql://db/shop?password=‹s3cret›&ssl=true", "jdbc:sqlserver://db;PWD=‹{a;b}›;user=olga", "jdbc:oracle:thin:olga/‹s3cret›@db:1521/shop",
+		`PlainLoginModule required username="olga" password=‹"two \" words"›;`, `{"api_key": ‹"s3cret"›, "user": "olga"}`,
+		"Authorization: Basic ‹b2xnYTpzM2NyZXQ=›", "sent Bearer ‹eyJhbGciOi.abc›.", "AccountName=shop;AccountKey=‹abc==›;",
+		"https://store.example/x?sv=1&sig=‹abc%3D›", "-----BEGIN PRIVATE KEY-----‹\nMIIE\n›-----END PRIVATE KEY-----",
+		`FATAL: password authentication failed for user "olga"`, "http://connect:8083/users/olga@shop", "Unexpected token: END_OBJECT",
+		"jdbc:sqlserver://db:1433;user=olga@shop",
+	} {
+		before, rest, isSecret := strings.Cut(text, "‹")
+		_, after, _ := strings.Cut(rest, "›")
+		want := text
+		if isSecret {
+			want = before + Hidden + strings.TrimPrefix(after, ".")
+		}
+		if got := HideCredentials(strings.NewReplacer("‹", "", "›", "").Replace(text)); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestHiderKnowsTheSecrets(t *testing.T) {
+	hide := Rules{}.Hider(settingsOf("database.password=postgres", "url=http://olga:a%20castle@db", "user.info=hans:schoolmasters"))
+	got := hide("org.postgresql.Driver rejects 'postgres', a castle, a+castle and xschoolmasters")
+	if want := "org.postgresql.Driver rejects '(hidden)', (hidden), (hidden) and x(hidden)"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestKeep(t *testing.T) {
+	old := settingsOf("database.hostname=db", "database.password=castle", "sink=https://olga:school@sink", "tasks.max=1", "connector.class=A")
+	for edits, want := range map[string]string{
+		"tasks.max=2": "", "table.include.list=orders": "",
+		"database.hostname=other database.password=new sink=https://olga:new@sink": "",
+
+		"database.hostname=other": "changing database.hostname", "database.port=1": "changing database.port", "connector.class=B": "changing connector.class",
+		"target=http://other": "changing target", "database.hostname=other database.password=new": "enter sink again",
+		"sink=https://olga:(hidden)@other": "sink is new or changed", "topics=(hidden)": "topics is new or changed",
+	} {
+		edited := Rules{}.Hide(old)
+		for name, value := range settingsOf(strings.Fields(edits)...) {
+			edited[name] = value
+		}
+		got, err := Rules{}.Keep(old, edited)
+		switch {
+		case want != "":
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want %s", edits, err, want)
+			}
+		case err != nil || len(Changed(old, got)) != len(strings.Fields(edits)):
+			t.Errorf("%s: changes %v, %v", edits, Changed(old, got), err)
+		}
+	}
+}
+
+// Settings that are saved as they were shown never change.
+func FuzzUneditedSettingsAreKept(f *testing.F) {
+	f.Add("url", "jdbc:x://a:b@c?password=d")
+	f.Add("password", Hidden)
+	f.Add("text", `token={"a}}`)
+	f.Fuzz(func(t *testing.T, name, value string) {
+		old := Settings{name: &value}
+		got, err := Rules{}.Keep(old, Rules{}.Hide(old))
+		if err != nil || Changed(old, got) != nil {
+			t.Errorf("changes %v, %v", Changed(old, got), err)
+		}
+		Rules{}.Hider(old)(name + value)
+	})
+}
