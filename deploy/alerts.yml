@@ -256,6 +256,16 @@ groups:
           description: BarnabasGroupBehind cannot fire for them. List all lags with barnabas group lag --all, and delete the unused groups.
           runbook_url: https://github.com/barnabas-log/barnabas/blob/main/docs/operating/runbooks.md#a-group-is-behind
 
+      - alert: BarnabasConnectorFailed
+        # The metric is absent for a moment while the workers' coordinator or a leader of their status topic changes.
+        expr: max by (job, group, connector) (max_over_time(barnabas_connect_failures[2m])) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The connector {{ $labels.connector }} of the Connect workers {{ $labels.group }} has failed."
+          description: Connect does not retry. Read the trace with barnabas connect describe, fix the cause, and restart the connector.
+          runbook_url: https://github.com/barnabas-log/barnabas/blob/main/docs/operating/runbooks.md#a-connector-has-failed
+
       - alert: BarnabasShareRecordsDropped
         # The increase of barnabas_share_dropped_records_total would miss a drop before a node's first scrape.
         expr: barnabas_share_dropped_recently == 1
