@@ -12,6 +12,7 @@ import (
 
 const (
 	installPage, deployPage, upgradePage = "operating/install.md", "operating/deploy.md", "operating/upgrade.md"
+	nodesPage                            = "operating/nodes.md"
 
 	install    = "sudo dpkg -i dist/*-amd64.deb\n"
 	restart    = "sudo systemctl restart barnabas\n"
@@ -23,7 +24,7 @@ const (
 func TestManualLeadsFromInstallationToOneCluster(t *testing.T) {
 	site := newSite(t)
 	machines := []machine{site.boot(1), site.boot(2), site.boot(3)}
-	single, cluster := codeBlocks(t, installPage, "Run under systemd", 5), codeBlocks(t, deployPage, "Bootstrap three nodes", 5)
+	single, cluster := codeBlocks(t, installPage, "Run under systemd", 5), codeBlocks(t, deployPage, "Deploy without security", 5)
 	for _, m := range machines {
 		m.enter(single[0] + "! systemctl is-active barnabas")
 		m.configure(single[1])
@@ -43,25 +44,25 @@ func TestManualLeadsFromInstallationToOneCluster(t *testing.T) {
 			m.enter(find(t, reset, "`(sudo mv .*?)`"))
 		}
 	}
-	console := codeBlocks(t, deployPage, "Serve the console and the schema registry", 2)
+	console := codeBlocks(t, deployPage, "Open the HTTP port", 2)
 	for _, m := range machines {
 		m.configure(m.ownSettings(cluster[1]) + console[0])
 		m.enter(cluster[2])
 	}
 	first.awaitOutput("3 nodes", "barnabas", "cluster", "status")
-	first.enter(codeBlocks(t, deployPage, "Grow a single node into a cluster", 2)[1])
+	first.enter(find(t, codeBlocks(t, nodesPage, "Grow a single node into a cluster", 1)[0], `(barnabas topic .*)`))
 	first.enter(cluster[3] + cluster[4] + console[1] + readHello)
 
 	added := site.boot(4)
 	added.enter(install)
 	added.configure(added.ownSettings(cluster[1]))
 	added.enter(cluster[2])
-	wantText(t, first.enter(cluster[3]+strings.Join(codeBlocks(t, deployPage, "Add a node", 2), "")), "4 nodes")
+	wantText(t, first.enter(cluster[3]+strings.Join(codeBlocks(t, nodesPage, "Add a node", 3)[1:], "")), "4 nodes")
 }
 
 // deploy follows the page on clusters. Each start must return although the other nodes are not up yet.
 func deploy(t *testing.T, install string) []machine {
-	site, steps := newSite(t), codeBlocks(t, deployPage, "Bootstrap three nodes", 5)
+	site, steps := newSite(t), codeBlocks(t, deployPage, "Deploy without security", 5)
 	machines := []machine{site.boot(1), site.boot(2), site.boot(3)}
 	for _, m := range machines {
 		m.enter(install + "sudo " + steps[0])
@@ -78,7 +79,7 @@ func TestMistypedSettingStopsARollingRestart(t *testing.T) {
 	wantText(t, m.enter("! "+codeBlocks(t, installPage, "Run under systemd", 5)[3]), "log.retention.hours")
 	m.failToRestart("log.retention.hours")
 	m.sh("systemctl is-failed barnabas; sed -i s/=abc/=24/ /etc/barnabas/server.properties")
-	m.enter(restart + strings.Join(codeBlocks(t, upgradePage, "Perform a rolling restart", 4), ""))
+	m.enter(restart + strings.Join(codeBlocks(t, nodesPage, "Perform a rolling restart", 2), ""))
 }
 
 func TestPackageUpgradesAndRollsBackUnderLoad(t *testing.T) {

@@ -12,7 +12,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -91,6 +93,12 @@ func (o *operator) run(c command) {
 	o.t.Helper()
 	if variable, ok := strings.CutPrefix(c.line, "export "); ok {
 		o.env = append(o.env, variable)
+		return
+	}
+	if mask, ok := strings.CutPrefix(c.line, "umask "); ok { // The test has its own process, from which the shells inherit it.
+		bits, err := strconv.ParseInt(mask, 8, 0)
+		must(o.t, err)
+		syscall.Umask(int(bits))
 		return
 	}
 	if strings.HasPrefix(c.line, "sudo ") {
@@ -175,16 +183,21 @@ func (o *operator) start(line, want string) (printed string, stop func()) {
 	return printed, stop
 }
 
-// settings adapts the settings that a page gives for node 1 to another node. All nodes share one network stack, so
-// each listens on its own address instead of 0.0.0.0.
+// settings returns a node's settings in the cluster without security, followed by further ones that are written for node 1.
 func (o *operator) settings(id int, ofNode1 ...string) (adapted []string) {
-	own := strings.NewReplacer("node.id=1", fmt.Sprint("node.id=", id), "broker.rack=a", fmt.Sprintf("broker.rack=%c", 'a'+id-1),
-		"0.0.0.0", fmt.Sprint("10.0.0.", id), "://10.0.0.1:", fmt.Sprintf("://10.0.0.%d:", id), "kafka-1", fmt.Sprint("kafka-", id),
-		"/etc/barnabas/broker.pem", fmt.Sprintf("%s/node%d.pem", o.dir, id))
-	for _, s := range slices.Concat(o.section("deploy.md", "Bootstrap three nodes").settings, ofNode1) {
-		adapted = append(adapted, own.Replace(s))
+	keystore := fmt.Sprintf("%s/node%d.pem", o.dir, id)
+	for _, s := range slices.Concat(o.section("deploy.md", "Deploy without security").settings, ofNode1) {
+		adapted = append(adapted, forNode(id, strings.Replace(s, "/etc/barnabas/broker.pem", keystore, 1)))
 	}
 	return adapted
+}
+
+// forNode adapts the settings that a page gives for node 1 to another node. All nodes share one network stack, so
+// each listens on its own address instead of 0.0.0.0.
+func forNode(id int, ofNode1 string) string {
+	own := strings.NewReplacer("node.id=1", fmt.Sprint("node.id=", id), "broker.rack=a", fmt.Sprintf("broker.rack=%c", 'a'+id-1),
+		"0.0.0.0", fmt.Sprint("10.0.0.", id), "://10.0.0.1:", fmt.Sprintf("://10.0.0.%d:", id), "kafka-1", fmt.Sprint("kafka-", id))
+	return own.Replace(ofNode1)
 }
 
 // inDataDir returns a command that uses a node's directory in place of the packaged one.

@@ -12,8 +12,17 @@ import (
 
 // taskPages are the pages whose commands must all be run by a test of this package.
 var taskPages = []string{
-	"README.md", "deploy.md", "secure.md", "observability.md", "upgrade.md", "decommission.md", "replace-disk.md", "recovery.md", "migrate.md",
+	"README.md", "deploy.md", "secure.md", "observability.md", "upgrade.md", "nodes.md", "backup.md", "migrate.md",
 	"undo.md", "../tour.md",
+}
+
+// notFollowed are the sections of those pages that no test of this package runs, with what they would need.
+var notFollowed = map[string]string{
+	"Restore from the bucket": "an S3 service",
+	"Rehearse a restore":      "an S3 service",
+	"Undo a takeover":         "an S3 service",
+	"Fail over":               "a second cluster",
+	"Fail back":               "a second cluster",
 }
 
 // section is the text under one heading.
@@ -26,7 +35,7 @@ type section struct {
 type command struct{ line, output string }
 
 var (
-	commandLine = regexp.MustCompile(`^ {4,}((?:\./)?(?:barnabas|sudo|echo|seq|export|openssl|cat|curl|make|printf|bash) .*)`)
+	commandLine = regexp.MustCompile(`^ {4,}((?:\./)?(?:barnabas|sudo|echo|seq|export|openssl|cat|curl|make|printf|bash|umask|for|install|cp) .*)`)
 	settingLine = regexp.MustCompile(`^ {4,}([a-z.]+=\S+)$`)
 )
 
@@ -42,8 +51,14 @@ func readPage(t *testing.T, name string) map[string]*section {
 	sections := map[string]*section{}
 	var current *section
 	var fenced, afterCommand bool
+	var hereIndent string // The indentation of the here-document that is being read.
 	for line := range strings.SplitSeq(strings.ReplaceAll(string(text), "\\\n", ""), "\n") {
 		switch trimmed := strings.TrimSpace(line); {
+		case hereIndent != "":
+			current.commands[len(current.commands)-1].line += "\n" + strings.TrimPrefix(line, hereIndent)
+			if trimmed == "EOF" {
+				hereIndent = ""
+			}
 		case strings.HasPrefix(trimmed, "```"):
 			afterCommand, fenced = afterCommand && !fenced, !fenced
 		case fenced && afterCommand:
@@ -54,6 +69,9 @@ func readPage(t *testing.T, name string) map[string]*section {
 			sections[strings.TrimLeft(line, "# ")] = current
 		case commandLine.MatchString(line):
 			current.commands, afterCommand = append(current.commands, command{line: trimmed}), true
+			if strings.HasSuffix(line, "<<EOF") {
+				hereIndent = strings.TrimSuffix(line, trimmed)
+			}
 		case settingLine.MatchString(line):
 			current.settings = append(current.settings, trimmed)
 		default:
@@ -82,9 +100,12 @@ func expectedOutput(shown string) (patterns []*regexp.Regexp) {
 func TestEverySectionIsFollowed(t *testing.T) {
 	source, err := os.ReadFile("tasks_linux_test.go")
 	must(t, err)
+	secured, err := os.ReadFile("secured_linux_test.go")
+	must(t, err)
+	source = append(source, secured...)
 	for _, page := range taskPages {
 		for heading, s := range readPage(t, page) {
-			if len(s.commands) > 0 && !strings.Contains(string(source), `follow("`+page+`", "`+heading+`"`) {
+			if len(s.commands) > 0 && notFollowed[heading] == "" && !strings.Contains(string(source), `follow("`+page+`", "`+heading+`"`) {
 				t.Errorf("no test follows %q of %s", heading, page)
 			}
 		}

@@ -44,7 +44,6 @@ func TestReadmeCommandsWork(t *testing.T) {
 			_, stop = o.start(c.line, "is ready")
 		},
 	})
-	o.follow("quotas.md", "Set a quota", nil)
 	stop()
 
 	var started string
@@ -71,12 +70,12 @@ func (o *operator) replicas(topic string) (ids []int) {
 	return ids
 }
 
-// deploy bootstraps the cluster that the other pages start from.
+// deploy bootstraps the cluster without security.
 func (o *operator) deploy(more ...string) {
 	for id := 1; id <= 3; id++ {
 		o.nodes[id] = node.New(o.t, o.settings(id, more...)...)
 	}
-	o.follow("deploy.md", "Bootstrap three nodes", steps{
+	o.follow("deploy.md", "Deploy without security", steps{
 		"doctor":    func(c command) { o.run(inDataDir(c, o.nodes[1])) },
 		"systemctl": func(command) { node.StartAll(o.nodes[1], o.nodes[2], o.nodes[3]) },
 	})
@@ -96,50 +95,13 @@ func (o *operator) checkOrders() {
 	o.await("barnabas consume orders --from-beginning -n 1000 | sort -u | wc -l", "1000")
 }
 
-func TestOperatingProceduresWork(t *testing.T) {
-	o := newOperator(t)
-	if o == nil {
-		return
-	}
-	defer o.killAll()
-	o.deploy("group.initial.rebalance.delay.ms=0")
-	o.sh("barnabas consume orders --group billing --from-beginning -n 400")
-
-	o.follow("upgrade.md", "Perform a rolling restart", steps{"systemctl": func(command) { o.nodes[3].Restart() }})
-	o.follow("upgrade.md", "Perform a rolling upgrade", steps{"dpkg": func(command) { // tests/compat/released starts from an old binary.
-		o.nodes[1].Restart()
-		o.sh("barnabas cluster status --wait 1m")
-	}})
-	o.sh("barnabas cluster demote 2")
-	for _, id := range []int{1, 2} {
-		o.nodes[id].Restart()
-		o.sh("barnabas cluster status --wait 2m --allow-demoted")
-	}
-	o.sh("barnabas cluster demote 2 --end")
-	o.sh("barnabas cluster status --wait 2m")
-	o.follow("upgrade.md", "Enable share groups and streams groups", nil)
-	o.follow("upgrade.md", "Take a node down for longer", nil)
-	o.sh("barnabas cluster maintenance 3 --end")
-
-	o.follow("replace-disk.md", "Replace a disk", steps{"systemctl": func(command) {
-		o.nodes[2].Stop()
-		must(t, os.RemoveAll(o.nodes[2].Data))
-		o.nodes[2].Again()
-	}})
-
-	o.nodes[4] = node.Start(t, o.settings(4)...)
-	o.follow("deploy.md", "Add a node", nil)
-	o.follow("decommission.md", "Decommission a node", steps{"systemctl": func(command) { o.nodes[3].Stop() }})
-	o.checkOrders()
-}
-
 func TestMistakesCanBeUndone(t *testing.T) {
 	o := newOperator(t)
 	if o == nil {
 		return
 	}
 	defer o.killAll()
-	o.deploy(append(o.section("deploy.md", "Serve the console and the schema registry").settings, "offsets.topic.num.partitions=3")...)
+	o.deploy(append(o.section("deploy.md", "Open the HTTP port").settings, "offsets.topic.num.partitions=3")...)
 	o.sh("seq 1000 | barnabas produce orders --partition 0")
 	o.sh("barnabas group reset-offsets billing --topic orders:0 --to-offset 400")
 	o.sh(`echo '"long"' | barnabas schema register orders-value - --type avro`)
@@ -174,7 +136,7 @@ func TestShrinkAndRestore(t *testing.T) {
 	defer o.killAll()
 	o.deploy("group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=3")
 	o.sh("barnabas consume orders --group billing --from-beginning -n 1")
-	o.follow("decommission.md", "Shrink below the replication factor", steps{
+	o.follow("nodes.md", "Shrink below the replication factor", steps{
 		"remove 3": func(c command) {
 			o.nodes[3].Stop()
 			o.run(c)
@@ -193,8 +155,39 @@ func TestGrowASingleNode(t *testing.T) {
 	defer o.killAll()
 	o.start("barnabas serve --data-dir a", "is ready")
 	o.sh("seq 1000 | barnabas produce orders")
-	o.follow("deploy.md", "Grow a single node into a cluster", steps{"serve": func(c command) { o.start(c.line, "is ready") }})
+	o.follow("nodes.md", "Grow a single node into a cluster", steps{"serve": func(c command) { o.start(c.line, "is ready") }})
 	o.await("barnabas topic describe orders", "[1 2 3]")
+}
+
+func TestRepairAndTestASingleNodesBackup(t *testing.T) {
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	defer o.killAll()
+	o.nodes[1] = node.Start(t, "listeners=PLAINTEXT://127.0.0.1:9092")
+	o.sh("seq 1000 | barnabas produce orders")
+	o.nodes[1].Stop()
+	id, err := o.output(o.onNode(1, "sed -n 's/^cluster.id=//p' /var/lib/barnabas/meta.properties && rm /var/lib/barnabas/meta.properties"))
+	must(t, err)
+	o.follow("backup.md", "If meta.properties is lost", steps{"printf": func(c command) {
+		o.sh(o.onNode(1, regexp.MustCompile(`cluster.id=[\w-]+`).ReplaceAllLiteralString(c.line, "cluster.id="+strings.TrimSpace(id))))
+	}})
+	o.nodes[1].Again()
+	o.checkOrders()
+	o.nodes[1].Stop()
+
+	o.sh(o.onNode(1, "mkdir /backup && cp -a /var/lib/barnabas /backup/"+exampleBackup))
+	o.follow("backup.md", "Test a backup", steps{
+		"log verify": o.on(1),
+		"serve": func(c command) {
+			prepare, serve, _ := strings.Cut(o.onNode(1, strings.ReplaceAll(c.line, "/tmp/try", "try")), " && ")
+			o.sh(prepare)
+			o.start(serve, "is ready")
+		},
+	})
+	o.sh("export BARNABAS_BROKERS=127.0.0.1:19092")
+	o.checkOrders()
 }
 
 func TestDeploySecureMonitorAndMigrate(t *testing.T) {
@@ -205,10 +198,10 @@ func TestDeploySecureMonitorAndMigrate(t *testing.T) {
 		return
 	}
 	defer o.killAll()
-	settings := append(o.section("deploy.md", "Serve the console and the schema registry").settings,
+	settings := append(o.section("deploy.md", "Open the HTTP port").settings,
 		"group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3")
 	o.deploy(settings...)
-	o.follow("deploy.md", "Serve the console and the schema registry", nil)
+	o.follow("deploy.md", "Open the HTTP port", nil)
 	o.secure(settings, o.startApplications(classPath))
 	o.monitor()
 
@@ -223,11 +216,6 @@ func TestDeploySecureMonitorAndMigrate(t *testing.T) {
 
 // secure takes the open cluster to enforced ACLs while applications run.
 func (o *operator) secure(settings []string, apps *applications) {
-	forEachNode := func(c command) {
-		for id := 1; id <= 3; id++ {
-			o.sh(strings.NewReplacer("kafka-1", fmt.Sprint("kafka-", id), "node1", fmt.Sprint("node", id)).Replace(c.line))
-		}
-	}
 	const asAdmin = " --ca ca.pem --user admin"
 	restartWith := func(heading, login string) {
 		settings = append(settings, o.section("secure.md", heading).settings...)
@@ -241,8 +229,8 @@ func (o *operator) secure(settings []string, apps *applications) {
 	sinceTheMove := func(c command) string { return strings.Replace(c.line, "-7d", fmt.Sprint(moved.Unix()), 1) }
 	findsNone := func(c command) { o.run(command{sinceTheMove(c), "none found"}) }
 	apps.do("start")
+	o.follow("deploy.md", "Create the certificates and secrets", nil)
 	o.follow("secure.md", "Prepare certificates and users", steps{
-		"node1.crt":    forEachNode,
 		"sudo install": func(command) {}, // The settings name each node's file where it is.
 		"user add":     func(c command) { o.sh("echo secret | " + c.line + " --password-stdin") },
 	})
@@ -311,6 +299,11 @@ func (o *operator) secure(settings []string, apps *applications) {
 			o.sh("! curl -fsS http://kafka-1.example.com:9644/ready")
 		},
 	})
+	o.sh("export BARNABAS_BROKERS=")
+	o.sh("echo secret > admin.password")
+	o.follow("deploy.md", "Connect as the administrator", steps{
+		"config.yaml": func(c command) { o.sh(strings.ReplaceAll(c.line, ":9092", ":9094")) },
+	})
 }
 
 // monitor follows the page with a real Prometheus, which must scrape all nodes.
@@ -350,47 +343,8 @@ func TestRecoverOfflinePartitions(t *testing.T) {
 	leader.Kill()
 	follower.Again()
 	o.await("barnabas partition elect --unclean --dry-run", ": 1000")
-	o.follow("recovery.md", "Recover offline partitions", nil)
+	o.follow("backup.md", "Recover offline partitions", nil)
 	o.await("barnabas consume events --from-beginning -n 1000 | wc -l", "1000")
-}
-
-func TestRecoverFromQuorumLoss(t *testing.T) {
-	o := newOperator(t)
-	if o == nil {
-		return
-	}
-	defer o.killAll()
-	o.deploy()
-	o.nodes[4] = node.Start(t, o.settings(4)...)
-	o.sh("barnabas cluster status --wait 1m")
-	o.nodes[1].Kill()
-	o.nodes[2].Kill()
-	o.sh("export BARNABAS_BROKERS=kafka-4.example.com:9092")
-	joining := func(id int, join ...string) []string {
-		return append(slices.DeleteFunc(o.settings(id), func(s string) bool { return strings.HasPrefix(s, "cluster.") }), join...)
-	}
-	o.follow("recovery.md", "Recover from quorum loss", steps{
-		"cluster status": func(c command) {
-			if c.output == "" {
-				o.run(c)
-				return
-			}
-			o.await(c.line, "no controller") // Without a controller, the command exits with an error.
-			o.killAll()
-		},
-		"--lost": func(c command) {
-			o.run(inDataDir(c, o.nodes[4]))
-			o.nodes[4].Set(joining(4)...)
-			o.nodes[4].Again()
-		},
-		"--join": func(c command) {
-			o.run(inDataDir(c, o.nodes[3]))
-			o.nodes[3].Set(joining(3, "cluster.join=10.0.0.4:9093")...)
-			o.nodes[3].Again()
-			o.nodes[5] = node.Start(t, joining(5, "cluster.join=10.0.0.4:9093")...)
-		},
-	})
-	o.checkOrders()
 }
 
 // startKafka starts Apache Kafka as node 1 with a dynamic quorum, and writes a topic to it.
