@@ -30,7 +30,7 @@ func TestTopicRulesOfTheManual(t *testing.T) {
 		return a.IncrementalAlterConfigs(ctx, map[admin.Resource][]admin.Change{{Kind: admin.TopicResource, Name: topic}: {{Name: name, Value: value}}})
 	}
 	c.createConsoleTopic("team-a.old", 1, 1)
-	page, err := os.ReadFile("../../../docs/operating/teams.md")
+	page, err := os.ReadFile("../../../docs/operating/authorization.md")
 	must(t, err)
 	rules, _, _ := strings.Cut(strings.Split(string(page), "```yaml")[2], "```")
 	c.expectApply(strings.Replace(rules, "total: 200", "total: 30", 1), "create topic-rule")
