@@ -35,7 +35,7 @@ func must(t *testing.T, errs ...error) {
 // asWritten returns text, after checking that the page has it.
 func asWritten(t *testing.T, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/operating/leaked-credential.md")
+	page, err := os.ReadFile("../../../docs/operating/rotate.md")
 	if must(t, err); !strings.Contains(string(page), text) {
 		t.Fatalf("the page lacks %q", text)
 	}

@@ -93,7 +93,7 @@ func TestManual(t *testing.T) {
 	setValues(values + secureValues)
 	run(install...)
 	r.exec(0, "cluster secure --rotate")
-	follow("leaked-credential.md", "The cluster key")
+	follow("rotate.md", "The cluster key")
 
 	other := r.incarnation(2)
 	follow("kubernetes.md", "Run an offline command")
