@@ -14,7 +14,7 @@ import (
 func TestManualRunsTheImages(t *testing.T) {
 	asWritten := strings.NewReplacer("podman", "docker", "dist/", "$BARNABAS_TEST_DIST/", "make release", "#", "docker run -p", "docker run -d -p")
 	for _, block := range []string{
-		codeBlocks(t, "operating/install.md", "Run in a container", 1)[0], codeBlocks(t, "compatible-image.md", "Use the compatible image", 2)[0],
+		codeBlocks(t, "operating/install.md", "Run in a container", 1)[0], codeBlocks(t, "operating/images.md", "Use the compatible image", 2)[0],
 	} {
 		c := adopt(t, shell(t, asWritten.Replace(block))).awaitLog("Try in another terminal")
 		shell(t, strings.Replace(find(t, c.log(), `another terminal: +(.*)`), "|", "| docker exec -i "+c.id, 1))
