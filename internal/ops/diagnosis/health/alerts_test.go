@@ -87,7 +87,7 @@ func TestKindsAgreeWithAlertsAndRunbooks(t *testing.T) {
 }
 
 func TestEachAlertHasAFindingOrAReason(t *testing.T) {
-	const page, heading = "docs/operating/observability.md", "## Alerts without a finding"
+	const page, heading = "docs/operating/monitor.md", "## Alerts without a finding"
 	_, section, _ := strings.Cut(readFromRoot(t, page), heading)
 	section, _, _ = strings.Cut(section, "\n## ")
 	listed := map[string]bool{}
