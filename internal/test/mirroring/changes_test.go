@@ -28,7 +28,7 @@ func (c cell) name() string { return strings.ToLower(c.kind + "-" + c.side + "-"
 
 // manualTable returns the outcomes that the manual promises, by phase.
 func manualTable(t *testing.T) map[string]map[cell]string {
-	page, err := os.ReadFile("../../../docs/operating/mirroring.md")
+	page, err := os.ReadFile("../../../docs/operating/migrate.md")
 	must(t, err)
 	_, section, _ := strings.Cut(string(page), "## Changes on either side\n\n")
 	table, _, _ := strings.Cut(section, "\n\n")
