@@ -26,7 +26,7 @@ func must(t *testing.T, err error) {
 
 // manualExample returns the file that the manual shows.
 func manualExample(t *testing.T) string {
-	page, err := os.ReadFile("../../../../docs/operating/apply.md")
+	page, err := os.ReadFile("../../../../docs/operating/changes.md")
 	must(t, err)
 	_, rest, _ := strings.Cut(string(page), "```yaml\n")
 	example, _, _ := strings.Cut(rest, "```")
