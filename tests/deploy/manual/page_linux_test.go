@@ -12,8 +12,8 @@ import (
 
 // taskPages are the pages whose commands must all be run by a test of this package.
 var taskPages = []string{
-	"README.md", "deploy.md", "secure.md", "observability.md", "upgrade.md", "nodes.md", "backup.md", "migrate.md",
-	"undo.md", "../tour.md",
+	"README.md", "deploy.md", "secure.md", "monitor.md", "upgrade.md", "nodes.md", "backup.md", "migrate.md",
+	"changes.md", "../tour.md",
 }
 
 // notFollowed are the sections of those pages that no test of this package runs, with what they would need.

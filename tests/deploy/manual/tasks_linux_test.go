@@ -113,19 +113,35 @@ func TestMistakesCanBeUndone(t *testing.T) {
 	o.await("barnabas history | grep -c 'orders-0: 400 ->\\|schema deleted'", "2")
 	o.nodes[3].Stop()
 
-	o.follow("undo.md", "Find the change", nil)
-	o.follow("undo.md", "Undo many changes", nil)
+	o.follow("changes.md", "Find the change", nil)
+	o.follow("changes.md", "Undo many changes", nil)
 	o.await("barnabas quota list --json", "[]")
-	o.follow("undo.md", "Restore a group's offsets", map[string]func(command){"history undo": func(c command) {
+	o.follow("changes.md", "Restore a group's offsets", map[string]func(command){"history undo": func(c command) {
 		c.line = "barnabas history group billing --limit 1 | sed -n 's/^  undo: //p' | sed 's/$/ --yes/' | sh" // The entry has another ID than on the page.
 		o.run(c)
 	}})
 	o.sh("barnabas topic delete orders")
-	o.follow("undo.md", "Restore a deleted topic", nil)
+	o.follow("changes.md", "Restore a deleted topic", nil)
 	o.await("barnabas consume orders --from-beginning | wc -l", "2000")
-	o.follow("undo.md", "Restore a deleted schema", nil)
+	o.follow("changes.md", "Restore a deleted schema", nil)
 	o.await("barnabas schema get orders-value --json", `"id":1`)
 	o.await("barnabas group lag billing --json", `"offset":400`)
+
+	o.follow("changes.md", "History of changes", nil)
+	o.follow("changes.md", "Changes in scripts", nil)
+	o.follow("changes.md", "Topics with the cluster's state", nil)
+	o.follow("changes.md", "Protect topics from deletion", nil)
+	o.run(command{"barnabas topic delete orders", "barnabas: \nPOLICY_VIOLATION"})
+	o.sh("barnabas config set topic orders deletion.protection=false --yes && barnabas topic delete orders")
+	o.follow("changes.md", "Erase a deleted topic now", nil)
+	o.sh("! barnabas topic undelete orders")
+
+	o.sh("echo 'topics: {letters: {partitions: 1}}' > cluster.yaml")
+	o.follow("changes.md", "Create definitions at startup", steps{"serve": func(c command) {
+		line, _, _ := strings.Cut(c.line, " #")
+		o.start(line, "is ready")
+	}})
+	o.await("barnabas topic list -b 127.0.0.1:9092", "letters")
 }
 
 func TestShrinkAndRestore(t *testing.T) {
@@ -190,7 +206,7 @@ func TestRepairAndTestASingleNodesBackup(t *testing.T) {
 	o.checkOrders()
 }
 
-func TestDeploySecureMonitorAndMigrate(t *testing.T) {
+func TestSecureARunningCluster(t *testing.T) {
 	fetchKafka(t)
 	classPath := compileApplications(t)
 	o := newOperator(t)
@@ -203,15 +219,33 @@ func TestDeploySecureMonitorAndMigrate(t *testing.T) {
 	o.deploy(settings...)
 	o.follow("deploy.md", "Open the HTTP port", nil)
 	o.secure(settings, o.startApplications(classPath))
+	o.follow("monitor.md", "Scrape metrics", nil)
+}
+
+func TestMonitorChangeAndMirror(t *testing.T) {
+	fetchKafka(t)
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	defer o.killAll()
+	o.deploySecured("")
+	o.sh(asShop("consume orders --group billing --from-beginning -n 400"))
 	o.monitor()
+	o.changeRights()
 
 	ours := slices.Clone(o.env)
 	k, _ := o.startKafka("10.0.0.5", "payments")
 	o.env = ours
-	o.follow("migrate.md", "Mirror into a new cluster", steps{"--source": func(c command) { o.sh(strings.Replace(c.line, ":9092", ":19092", 1)) }})
+	o.sh("echo security.protocol=PLAINTEXT > client.properties")
+	o.follow("migrate.md", "Create a mirror", steps{
+		"--source":      func(c command) { o.sh(strings.Replace(c.line, ":9092", ":19092", 1)) },
+		"mirror verify": func(c command) { o.await("("+c.line+"\n) && echo verified", "verified") }, // The reader waits for the first copy.
+	})
+	o.follow("migrate.md", "Switch the clients", nil)
 	must(t, k.Stop())
-	o.await("barnabas group lag billing --ca ca.pem --user admin | grep payments", " 400 ")
-	o.sh("echo paid | barnabas produce payments --ca ca.pem --user admin")
+	o.await("barnabas group lag billing | grep payments", " 400 ")
+	o.sh("echo paid | barnabas produce payments")
 }
 
 // secure takes the open cluster to enforced ACLs while applications run.
@@ -306,10 +340,21 @@ func (o *operator) secure(settings []string, apps *applications) {
 	})
 }
 
+// changeRights follows the sections that need an authorizer.
+func (o *operator) changeRights() {
+	o.follow("authorization.md", "Manage ACLs", steps{"acl test": func(c command) { o.await(c.line, "denied") }})
+	o.follow("changes.md", "Keep definitions in a file", nil)
+	o.follow("authorization.md", "Remove ACLs", nil)
+	o.follow("authorization.md", "List or remove all rights of a user", nil)
+	o.sh("barnabas config set broker --default max.connections=1000 --yes && barnabas acl deny monitor describe cluster --yes")
+	o.follow("changes.md", "If you are locked out", nil)
+	o.sh("! barnabas acl list | grep -E 'olga|pepi|monitor'")
+}
+
 // monitor follows the page with a real Prometheus, which must scrape all nodes.
 func (o *operator) monitor() {
-	o.follow("observability.md", "Scrape metrics", nil)
-	page, err := os.ReadFile("../../../docs/operating/observability.md")
+	o.follow("monitor.md", "Scrape metrics", nil)
+	page, err := os.ReadFile("../../../docs/operating/monitor.md")
 	must(o.t, err)
 	rules, err := os.ReadFile("../../../deploy/alerts.yml")
 	must(o.t, err)
@@ -318,13 +363,13 @@ func (o *operator) monitor() {
 	must(o.t, os.WriteFile(filepath.Join(o.dir, "alerts.yml"), rules, 0o600))
 	_, stop := o.start(node.Tool(o.t, "prometheus")+" --config.file=prometheus.yml --storage.tsdb.path=tsdb --web.listen-address=127.0.0.1:9090", "Server is ready")
 	defer stop()
-	o.follow("observability.md", "Check from the command line", steps{
+	o.follow("monitor.md", "Check from the command line", steps{
 		"barnabas top": func(c command) {
 			_, interrupt := o.start(c.line, "orders")
 			interrupt()
 		},
 	})
-	o.follow("observability.md", "Logs", nil)
+	o.follow("monitor.md", "Logs", nil)
 	o.await("curl -s 127.0.0.1:9090/api/v1/query -d 'query=count(barnabas_metadata_under_replicated_partitions)'", `,"3"]`)
 }
 
