@@ -47,7 +47,7 @@ func erasingFiles(tree *Tree) map[string]int {
 }
 
 func TestOnlyListedCodeErases(t *testing.T) {
-	const list, page = "erasers.txt", "docs/erasure.md"
+	const list, page = "erasers.txt", "docs/internals/erasure.md"
 	tree, err := repository()
 	if err != nil {
 		t.Fatal(err)
