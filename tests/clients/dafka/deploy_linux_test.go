@@ -87,7 +87,7 @@ func TestDeploymentPageWorksAsWritten(t *testing.T) {
 	if !node.OwnNetwork(t) {
 		return
 	}
-	s, page := newSite(t, "mesh1", "mesh2", "broker", "sensor"), readFromRoot(t, "docs/operating/dafka.md")
+	s, page := newSite(t, "mesh1", "mesh2", "broker", "sensor"), readFromRoot(t, "docs/dafka.md")
 	steps := regexp.MustCompile("(?s)\nOn ([a-z0-9, ]+):\n\n```sh\n(.*?)```").FindAllStringSubmatch(page, -1)
 	if len(steps) != strings.Count(page, "```")/2 {
 		t.Fatal("a block of the page names no host")
