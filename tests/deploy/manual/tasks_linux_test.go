@@ -31,7 +31,7 @@ func TestReadmeCommandsWork(t *testing.T) {
 	o.follow("../tour.md", "Produce and consume with curl", nil)
 	o.follow("../tour.md", "Everyday commands", nil)
 	o.follow("../schema-registry.md", "Register a schema and use it", nil)
-	o.follow("../share-groups.md", "Share groups", nil)
+	o.follow("../groups.md", "Share groups", nil)
 	o.follow("../http-api.md", "HTTP API", steps{
 		"/events": func(c command) {
 			_, interrupt := o.start(c.line, "K.")
