@@ -61,7 +61,7 @@ func (o *HandleOptions) drainTimeoutError() error {
 //
 // Order: records of a partition that have the same key are handled one at a time and in order, and those with a null key in any order.
 // A key's calls overlap only if one keeps running after its context has ended, which OnError reports. If a call succeeds after its
-// deadline, but before its record is given up, that success counts.
+// deadline, but before its record is given up, that success counts, and the records that it sends after the deadline are written.
 //
 // Commits: a partition is committed only below its first unfinished record, so a crash repeats records but loses none. A record is
 // finished when its handler or DeadLetter has returned nil, and each record that was sent until then with the call's context, or one
@@ -74,7 +74,10 @@ func (o *HandleOptions) drainTimeoutError() error {
 // returned, its records hold back no commit, even if it has timed out.
 //
 // Context: a handler's context has the values of ctx. It ends only if the call is still running at [HandleOptions.Timeout], or when the
-// member gives up or loses the partition. It does not end when the call returns, so stop each [context.AfterFunc] on it.
+// member gives up or loses the partition. It does not end when the call returns, so stop each [context.AfterFunc] on it, and cancel
+// each derived context. Each one that is forgotten keeps a goroutine and the record, about 4 KiB in one measurement, until the member
+// gives up the partition. Derive the deadline of background work from [context.WithoutCancel]. For a deadline later than the call's,
+// package context sets no timer, and the call's deadline is removed when it returns, so that work would never time out.
 //
 // Membership: the member stays in its group while it has records to finish. At a rebalance or a stop, the handlers get DrainTimeout to
 // finish every record up to the last one that has started, so that none is repeated. For that, a partition runs only as far ahead of a

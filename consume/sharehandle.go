@@ -14,9 +14,10 @@ import (
 // each worker. It renews their locks, and accepts a record when its handler or DeadLetter has returned nil and the records
 // that it sent have a result.
 //
-// Up to [ShareOptions.MaxBytes] of further records may wait for such results. That room starts at nothing, and grows with
-// each record whose outputs are stored. Handle does not use it while the outputs are stalled, and starts again at nothing after one has
-// failed. So a member that starts during an outage acquires no more with Send than with Produce.
+// Up to [ShareOptions.MaxBytes] of further records may wait for such results. That room starts at nothing, and grows by three
+// records with each record whose outputs are stored. Handle does not use it while an output has waited three times as long as the recent
+// average, and at least two seconds. It starts again at nothing after an output has failed. So a member that starts during an outage
+// acquires no more with Send than with Produce, and a crash during an outage uses up the deliveries of few records.
 //
 // The broker drops a record that is released at the group's delivery limit, so Handle avoids releases. Retries keep the
 // lock. At a stop, acquired records still get their first attempt if it can start within half of DrainTimeout. While

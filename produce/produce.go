@@ -129,8 +129,11 @@ type Result struct {
 //
 // With idempotence and outside a transaction, a record that a broker rejects as too large or invalid fails alone, and the other
 // records of its batch are sent again. Its callback runs before the later records of its partition are stored, so with
-// [Options.DropCanceled] it can cancel them.
+// [Options.DropCanceled] it can cancel them. That order costs the partition one round trip for each rejected record.
+//
 // If a response was lost, and the broker rejects the retry of a batch that it has stored, its records fail although they are stored.
+// A retry can be rejected because the topic's settings have changed, or a timestamp has become too old. If several responses are lost
+// in that situation, a record can also be stored twice.
 type Producer struct {
 	cluster cluster.Cluster
 	opts    Options
