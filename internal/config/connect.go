@@ -18,10 +18,11 @@ const connectPrefix = "http.console.connect."
 func ParseConnectURLs(text string) (urls []*url.URL, _ error) {
 	for _, address := range splitList(text) {
 		u, err := url.Parse(address)
+		isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
 		switch {
 		case strings.Contains(address, "@"):
 			return nil, errors.New("give the user and the password separately, and not in the URL")
-		case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || strings.ContainsAny(address, "?#"):
+		case !isHTTP || u.Host == "" || strings.ContainsAny(address, "?#"):
 			return nil, errors.New("want http://HOST:PORT or https://HOST:PORT, with an optional path")
 		}
 		urls = append(urls, u)

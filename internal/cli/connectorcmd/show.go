@@ -46,10 +46,13 @@ const maxCauses = 5
 func remarksOn(r connectors.Report, namesCauses bool) (remarks []string) {
 	failed := 0
 	for _, c := range r.Connectors {
-		if cause := c.FirstCause(); cause != "" && namesCauses {
-			if failed++; failed <= maxCauses {
-				remarks = append(remarks, phrase.Printable(c.Name+": "+cause))
-			}
+		cause := c.FirstCause()
+		if cause == "" || !namesCauses {
+			continue
+		}
+		failed++
+		if failed <= maxCauses {
+			remarks = append(remarks, phrase.Printable(c.Name+": "+cause))
 		}
 	}
 	if failed > 0 {

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -88,18 +87,21 @@ func (w *Watcher) Connectors(ctx context.Context, groups []status.Group) map[str
 	}
 
 	found := map[string][]status.Connector{}
-	for _, g := range groups {
-		if i := slices.IndexFunc(current, func(t *status.Table) bool { return t.Mentions(g) }); i >= 0 {
-			found[g.Name] = current[i].Connectors(true)
-			for j := range found[g.Name] {
-				found[g.Name][j].CheckWorkers([]status.Group{g})
-			}
+	for i, table := range status.Assign(current, groups) {
+		g := groups[i]
+		if table == nil || !table.Mentions(g) { // This node does not know the groups of other coordinators, whose table it may be.
+			continue
 		}
+		connectors := table.Connectors(true)
+		for j := range connectors {
+			connectors[j].CheckWorkers([]status.Group{g})
+		}
+		found[g.Name] = connectors
 	}
 	return found
 }
 
-// catchUp returns the tables that have been read to their end, the most recently written first.
+// catchUp returns the tables that have been read to their end.
 func (w *Watcher) catchUp(ctx context.Context, image *metadata.Image) (current []*status.Table, isComplete bool) {
 	for id, followed := range w.topics {
 		switch err := w.readTopic(ctx, image.TopicByID(id), followed); {
@@ -109,7 +111,6 @@ func (w *Watcher) catchUp(ctx context.Context, image *metadata.Image) (current [
 			w.topics[id] = newFollowedTopic()
 		}
 	}
-	slices.SortFunc(current, status.CompareRecency)
 	return current, len(current) == len(w.topics)
 }
 
@@ -175,7 +176,8 @@ func (w *Watcher) search(ctx context.Context, image *metadata.Image) (hasFound b
 	}
 	var compacted []string
 	image.Topics("", func(t *metadata.Topic) bool {
-		if (isDue || status.HasLikelyName(t.Name)) && !metadata.IsInternalTopic(t.Name) && w.opts.IsCompacted(t.Name) {
+		isCandidate := isDue || status.HasLikelyName(t.Name)
+		if isCandidate && !metadata.IsInternalTopic(t.Name) && w.opts.IsCompacted(t.Name) {
 			compacted = append(compacted, t.Name)
 		}
 		return true

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
@@ -80,6 +81,13 @@ func TestConnectorsWithoutSetUp(t *testing.T) {
 	n.page("admin", "/group?id=connect-sink").expect(t, 200, `data-note="connector-failed"`)
 	want := []string{`connect_failures{connector="sink",group="workers"} 1`, `connect_tasks{group="workers",state="failed"} 1`, `connect_tasks{group="workers",state="running"} 2`}
 	eventually.True(t, testTimeout, "one node reports the tasks", func() bool { return slices.Equal(c.connectMetrics(), want) })
+
+	// An old copy of the status topic must not make its connectors look lost, or failed.
+	c.createCompacted("old-state")
+	outdated := statusRecord("old-state", "connector-source", "FAILED", liveWorker, "long ago")
+	outdated.Timestamp = time.Now().Add(-time.Hour)
+	c.write(outdated)
+	c.run("admin", "connect", "list").expect(t, 0, "The connectors in old-state are left out").lacks(t, "long ago")
 
 	// The topic without a likely name has been probed by all of the above.
 	c.run("admin", "usage", "topic", "prices", "--json").expect(t, 0, `"write"`).lacks(t, `"read"`)

@@ -16,8 +16,8 @@ var pageName = regexp.MustCompile(`(?:barnabas/(?:blob/main/)?|[^\w/.-])(docs/[\
 // Every page that is named outside the manual exists, and has the heading.
 func TestNamedPagesExist(t *testing.T) {
 	const top = "../../../"
-	// Tests name the pages of other projects and of fixtures. The others are not in the repository.
-	skipped := []string{"docs", "tests", "testdata", "node_modules", "bin", "dist", "barnabas-data", ".git"}
+	// Tests, their profiles and the site's tool name the pages of other projects and of fixtures. The rest is not in the repository.
+	skipped := []string{"docs", "tests", "testdata", "timing", "site", "node_modules", "bin", "dist", "barnabas-data", ".git"}
 	extensions := []string{".go", ".html", ".yml", ".yaml", ".json", ".txt", ".tpl", ".service", ".properties", ".py", ".ts", ".js", ".java", ".md"}
 	named := 0
 	err := filepath.WalkDir(top, func(path string, entry fs.DirEntry, err error) error {

@@ -100,15 +100,16 @@ func List(ctx context.Context, a *admin.Client, q Query) (Report, error) {
 	l.missing.Add("the groups of workers and sinks", err)
 	workers := l.describeWorkers(ctx, listed)
 	var topics []statusTopic
-	if q.StatusTopic == "" && len(workers) > 0 {
-		topics = l.findStatusTopics(ctx, workers)
-	} else if q.StatusTopic != "" {
-		if topics, err = l.readNamed(ctx, q.StatusTopic); err != nil {
+	var leftOver []string
+	switch {
+	case q.StatusTopic != "":
+		topics, err = l.readNamed(ctx, q.StatusTopic)
+		if err != nil {
 			return Report{}, err
 		}
+	case len(workers) > 0:
+		topics, leftOver = l.findStatusTopics(ctx, workers)
 	}
-
-	slices.SortStableFunc(topics, func(a, b statusTopic) int { return status.CompareRecency(a.table, b.table) })
 
 	asking.Wait()
 	if workerErr != nil && len(topics) == 0 && !q.NeedsStatusTopic {
@@ -116,6 +117,10 @@ func List(ctx context.Context, a *admin.Client, q Query) (Report, error) {
 	}
 	r := Report{Connectors: l.combine(topics, workers, managed), HasWorkerGroup: len(workers) > 0}
 	r.Notes = l.notes(listed, topics, workers, managed != nil)
+	if len(leftOver) > 0 {
+		r.Notes = append(r.Notes, "The connectors in "+phrase.List(leftOver)+" are left out, because they belong to no group that you may describe. "+
+			"To see them, run barnabas connect list --status-topic "+leftOver[0]+".")
+	}
 	if workerErr != nil && !q.NeedsStatusTopic {
 		r.Notes = append(r.Notes, "These states come from the status topic alone, because "+phrase.Printable(workerErr.Error())+".")
 	}

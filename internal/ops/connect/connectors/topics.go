@@ -41,8 +41,9 @@ type readableTopic struct {
 	hidesSettings bool
 }
 
-// findStatusTopics probes the compacted topics until each group of workers has its status topic.
-func (l *lister) findStatusTopics(ctx context.Context, groups []status.Group) (found []statusTopic) {
+// findStatusTopics probes the compacted topics until each group of workers has its status topic. It also names the status
+// topics of no group.
+func (l *lister) findStatusTopics(ctx context.Context, groups []status.Group) (ofGroups []statusTopic, leftOver []string) {
 	readable, err := l.readableTopics(ctx)
 	l.missing.Add(theStates, err)
 	var likely, others []string
@@ -55,6 +56,7 @@ func (l *lister) findStatusTopics(ctx context.Context, groups []status.Group) (f
 	}
 
 	// Describing the settings of all topics is the costly part, and usually not needed.
+	var found []statusTopic
 	var tables []*status.Table
 	probesLeft := status.MaxProbes
 	for _, names := range [][]string{likely, others} {
@@ -69,7 +71,16 @@ func (l *lister) findStatusTopics(ctx context.Context, groups []status.Group) (f
 			found, tables = append(found, topic), append(tables, topic.table)
 		}
 	}
-	return found
+
+	assigned := status.Assign(tables, groups)
+	for _, topic := range found {
+		if slices.Contains(assigned, topic.table) {
+			ofGroups = append(ofGroups, topic)
+		} else {
+			leftOver = append(leftOver, topic.name)
+		}
+	}
+	return ofGroups, leftOver
 }
 
 // readableTopics asks for the caller's rights (KIP-430), so that no probe is denied, and then logged as an attempt.

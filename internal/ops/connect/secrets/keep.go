@@ -45,7 +45,10 @@ func (r Rules) isAddress(name string, value *string) bool {
 	if addressName.MatchString(name) {
 		return true
 	}
-	return value != nil && !r.isSecret(name, *value) && (strings.Contains(*value, "://") || strings.HasPrefix(*value, "jdbc:"))
+	if value == nil || r.isSecret(name, *value) {
+		return false
+	}
+	return strings.Contains(*value, "://") || strings.HasPrefix(*value, "jdbc:")
 }
 
 // Changed returns the sorted names of the settings that were added, changed or removed.

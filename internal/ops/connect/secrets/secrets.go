@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // Hidden stands for a secret, as it does in the history of changes.
@@ -157,8 +158,8 @@ func hideKnown(text, secret string) string {
 		if i < 0 || i >= len(text) {
 			return false
 		}
-		c := text[i]
-		return '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+		c := rune(text[i])
+		return c < unicode.MaxASCII && (unicode.IsLetter(c) || unicode.IsDigit(c))
 	}
 	var out strings.Builder
 	for at := 0; ; {

@@ -54,6 +54,27 @@ func StartsWithStatus(batches []byte) bool {
 	return isKey && (isReport || first.Value == nil)
 }
 
+// Assign returns the table of each group, by the group's index, or nil. A table that is left over is a copy, or belongs to workers that
+// were given up long ago.
+//
+// A group gets the most recently written table that mentions its workers. If none does, as when all have died, it gets one that is left.
+func Assign(tables []*Table, groups []Group) []*Table {
+	left := slices.SortedStableFunc(slices.Values(tables), func(a, b *Table) int { return cmp.Compare(b.writtenAt, a.writtenAt) })
+	assigned := make([]*Table, len(groups))
+	for i, g := range groups {
+		if at := slices.IndexFunc(left, func(t *Table) bool { return t.Mentions(g) }); at >= 0 {
+			assigned[i] = left[at]
+			left = slices.Delete(left, at, at+1)
+		}
+	}
+	for i := range groups {
+		if assigned[i] == nil && len(left) > 0 {
+			assigned[i], left = left[0], left[1:]
+		}
+	}
+	return assigned
+}
+
 // Explain reports whether each group has its table, so that the search can end.
 func Explain(tables []*Table, groups []Group) bool {
 	lacksTable := func(g Group) bool {

@@ -144,9 +144,6 @@ func (t *Table) Connectors(isComplete bool) (all []Connector) {
 	return all
 }
 
-// CompareRecency sorts the table first that has been written last. An old copy of a status topic mentions the same workers as the original.
-func CompareRecency(a, b *Table) int { return cmp.Compare(b.writtenAt, a.writtenAt) }
-
 // Mentions reports whether one of a group's workers has written a report in the table. Nothing else ties a topic to its group.
 func (t *Table) Mentions(g Group) bool {
 	for _, r := range t.reports {

@@ -76,7 +76,7 @@ func (d *doctor) checkListener(check, listener, name string, settings map[string
 	if isForControllers {
 		everything = "the cluster's metadata"
 	}
-	const advice = "enable authentication or ACLs: docs/operating/tls.md and access.md"
+	const advice = "enable authentication or ACLs: docs/operating/secure.md"
 	acls := settings["authorizer.class.name"] != ""
 	switch {
 	case !authenticates && (!acls || slices.Contains(config.SuperUsers(settings["super.users"]), "User:ANONYMOUS")):

@@ -35,7 +35,8 @@ func (d *doctor) checkConnectors(ctx context.Context, a *admin.Client) {
 		if !ok {
 			continue
 		}
-		if faults++; faults <= maxApplicationWarnings {
+		faults++
+		if faults <= maxApplicationWarnings {
 			f.Evidence, f.Cause = f.Diagnosis(), ""
 			d.add(connectorsCheck, f)
 		}

@@ -72,10 +72,9 @@ type KindInfo struct {
 
 // Kinds returns all kinds, the worst first. Causes come before their effects.
 func Kinds() []KindInfo {
-	const manual = "docs/operating/"
-	const runbooks = manual + "runbooks.md"
+	const runbooks = "docs/operating/runbooks.md"
 	return []KindInfo{
-		{SplitCluster, finding.Problem, "", manual + "deploy.md#if-the-nodes-form-separate-clusters"},
+		{SplitCluster, finding.Problem, "", "docs/operating/deploy.md#if-the-nodes-form-separate-clusters"},
 		{NoController, finding.Problem, "BarnabasNoController", runbooks + "#there-is-no-controller"},
 		{Leaderless, finding.Problem, "BarnabasPartitionsLeaderless", runbooks + "#partitions-have-no-leader"},
 		{LogDamaged, finding.Problem, "BarnabasLogDamaged", runbooks + "#records-are-damaged"},
@@ -92,7 +91,7 @@ func Kinds() []KindInfo {
 		{RemoteStorageFails, finding.Problem, "BarnabasRemoteStorageFails", runbooks + "#remote-storage-fails"},
 		{RemoteBackupsFail, finding.Problem, "BarnabasRemoteBackupsFail", runbooks + "#remote-storage-fails"},
 		{FewVoters, finding.Problem, "", runbooks + "#there-is-no-controller"},
-		{SecureUnfinished, finding.Problem, "", manual + "nodes-tls.md#the-cluster-key"},
+		{SecureUnfinished, finding.Problem, "", "docs/operating/nodes-tls.md#the-cluster-key"},
 		{MoveStalled, finding.Problem, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{ElectionWaits, finding.Warning, "", runbooks + "#partitions-have-no-leader"},
 		{ConnectionsWait, finding.Warning, "BarnabasNobodyLetIn", runbooks + "#clients-cannot-connect"},
@@ -108,11 +107,11 @@ func Kinds() []KindInfo {
 		{MirrorFailed, finding.Warning, "BarnabasMirrorFailed", runbooks + "#a-mirror-fails-or-falls-behind"},
 		{RepairBlocked, finding.Warning, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{WeakRoute, finding.Warning, "BarnabasWeakReplicationRoute", runbooks + "#replication-uses-a-weaker-listener"},
-		{RevocationListStale, finding.Warning, "", manual + "tls.md#revoke-a-certificate"},
-		{ACLIneffective, finding.Warning, "", manual + "teams.md#share-rights-with-roles"},
-		{ACLTrial, finding.Warning, "", manual + "secure.md#try-and-enforce-acls"},
-		{NodesDisagree, finding.Warning, "", manual + "guards.md#warnings-in-status"},
-		{SettingUnresolved, finding.Warning, "", manual + "access.md#placeholders-in-dynamic-settings"},
+		{RevocationListStale, finding.Warning, "", "docs/operating/tls.md#revoke-a-certificate"},
+		{ACLIneffective, finding.Warning, "", "docs/operating/teams.md#share-rights-with-roles"},
+		{ACLTrial, finding.Warning, "", "docs/operating/secure.md#try-and-enforce-acls"},
+		{NodesDisagree, finding.Warning, "", "docs/operating/guards.md#warnings-in-status"},
+		{SettingUnresolved, finding.Warning, "", "docs/operating/access.md#placeholders-in-dynamic-settings"},
 		{ThrottleDelays, finding.Warning, "", runbooks + "#replicas-are-out-of-sync"},
 		{CPULimited, finding.Warning, "", runbooks + "#writes-are-slow"},
 		{CertificateExpires, finding.Notice, "BarnabasCertificateExpires", runbooks + "#a-certificate-expires"},
@@ -126,11 +125,11 @@ func Kinds() []KindInfo {
 		{ShareGroupsUnused, finding.Notice, "", runbooks + "#coordinators-are-running-out-of-memory"},
 		{BalancerPaused, finding.Notice, "BarnabasBalancerPaused", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{GoalUnmet, finding.Notice, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
-		{RiskySetting, finding.Notice, "", manual + "guards.md"},
-		{TopicRuleViolated, finding.Notice, "", manual + "teams.md#limit-topics-with-rules"},
-		{StrayLogs, finding.Notice, "", manual + "balancing.md#stray-logs"},
+		{RiskySetting, finding.Notice, "", "docs/operating/guards.md"},
+		{TopicRuleViolated, finding.Notice, "", "docs/operating/teams.md#limit-topics-with-rules"},
+		{StrayLogs, finding.Notice, "", "docs/operating/balancing.md#stray-logs"},
 		{AtRisk, finding.Info, "BarnabasSinglePointOfFailure", runbooks + "#the-cluster-would-not-survive-a-failure"},
 		{DisksUnchecked, finding.Info, "", runbooks + "#a-node-is-down-or-not-ready"},
-		{ThrottleIdle, finding.Info, "", manual + "balancing.md#throttle-a-move"},
+		{ThrottleIdle, finding.Info, "", "docs/operating/balancing.md#throttle-a-move"},
 	}
 }
