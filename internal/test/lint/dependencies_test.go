@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// docs/dependencies.md lists exactly the required modules.
+// docs/internals/dependencies.md lists exactly the required modules.
 func TestDependenciesAreDocumented(t *testing.T) {
 	required := map[string]bool{}
 	for _, file := range []string{"../../../go.mod", "../../../tests/go.mod", "../../../examples/go.mod", "../../../tools/go.mod", "../../../tools/release/go.mod", "../../../observe/metrics/go.mod", "../../../observe/traces/go.mod"} {
@@ -27,7 +27,7 @@ func TestDependenciesAreDocumented(t *testing.T) {
 		}
 	}
 	maps.DeleteFunc(required, func(name string, _ bool) bool { return strings.HasPrefix(name, Module) })
-	text, err := os.ReadFile("../../../docs/dependencies.md")
+	text, err := os.ReadFile("../../../docs/internals/dependencies.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestDependenciesAreDocumented(t *testing.T) {
 	}
 	for name := range required {
 		if !slices.ContainsFunc(named, func(n string) bool { return name == n || strings.HasPrefix(name, n+"/pkg/") }) {
-			t.Errorf("docs/dependencies.md does not name %s", name)
+			t.Errorf("docs/internals/dependencies.md does not name %s", name)
 		}
 	}
 }
