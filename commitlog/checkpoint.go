@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// The checkpoint file holds the recovery point. docs/formats/log-directory.md specifies it.
+// The checkpoint file holds the recovery point. docs/internals/formats/log-directory.md specifies it.
 const (
 	checkpointFile     = "commitlog-checkpoint"
 	checkpointVersion  = 1

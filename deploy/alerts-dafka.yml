@@ -1,5 +1,5 @@
 # Alert rules for a Dafka mesh, with or without brokers. Scrape towers and stores in a job whose name begins with "dafka".
-# docs/operating/dafka.md describes the metrics.
+# docs/dafka.md#deploy-a-mesh describes the metrics.
 groups:
   - name: dafka
     rules:

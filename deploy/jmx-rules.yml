@@ -1,5 +1,5 @@
 # Prometheus recording rules that give Barnabas's metrics the names that the JMX exporter gives to Kafka's, so that existing
-# dashboards and alerts get data. See docs/operating/observability.md.
+# dashboards and alerts get data. See docs/operating/monitor.md.
 #
 # - A name that the common dashboards spell in two ways is recorded in both.
 # - A series is absent while its value is unknown.

@@ -1,5 +1,5 @@
 // Package backup defines the backups of cluster metadata, coordinator state and compacted topics in remote storage, as
-// docs/formats/remote-storage.md specifies them. It knows their names, encoding, encryption and signatures, but not what their records
+// docs/internals/formats/remote-storage.md specifies them. It knows their names, encoding, encryption and signatures, but not what their records
 // mean. Package uploader writes backups, and package restore makes a new cluster of them.
 package backup
 

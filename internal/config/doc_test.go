@@ -63,8 +63,8 @@ Dynamic settings, changed at runtime, take precedence. Otherwise the first of th
    BARNABAS_LISTENER_NAME_OUT_PLAIN_SASL_JAAS_CONFIG; also BARNABAS_DATA_DIR,
    BARNABAS_LISTEN, BARNABAS_ADVERTISE and BARNABAS_HTTP. An empty variable counts as absent;
 4. the file of ` + "`--config`" + `: YAML if it ends in .yaml or .yml (flat, the same keys, lists as lists or with commas), else Kafka's
-   server.properties. Without a file, [the variables of Kafka's images](operating/kafka-images.md);
-5. with CHAIN_NAME, [the variables of Vonnegut](operating/chains.md);
+   server.properties. Without a file, [the variables of Kafka's images](operating/images.md);
+5. with CHAIN_NAME, [the variables of Vonnegut](operating/topology.md#chain-replication);
 6. the default.
 
 Unknown keys are errors in YAML, in flags and in ` + "`-o`" + `. In a server.properties file, unknown keys and those that do not apply to
@@ -74,7 +74,7 @@ and log.dir, the units of log.retention and log.roll), the highest-precedence so
 
 Times and sizes may have units, as in 7d and 64MiB, except in a server.properties file, which must stay readable by Kafka.
 
-Values may come from files, directories and the environment, as ` + "`${file:/run/secrets/broker:key}`" + `, through Kafka's config.providers. That does not apply to [dynamic settings](operating/access.md#placeholders-in-dynamic-settings).
+Values may come from files, directories and the environment, as ` + "`${file:/run/secrets/broker:key}`" + `, through Kafka's config.providers. That does not apply to [dynamic settings](operating/authorization.md#placeholders-in-dynamic-settings).
 
 In the tables below, keys marked † are specific to Barnabas, and those marked * are partly supported: some values or effects are missing.
 Kafka settings without effect are on [a separate page](ignored-settings.md).
@@ -106,7 +106,7 @@ func configurationPage() string {
 	resourceTable(&b, clientMetricsTable().keys)
 	b.WriteString("\n## Timers, bounds and internal topics\n\nThese are read-only broker settings of Kafka, with their defaults. " +
 		"`barnabas config describe broker 1 KEY --docs` describes one.\n" +
-		"Unlike in Kafka, internal topics can [start with fewer replicas](operating/cluster.md#replication-and-failover).\n\n")
+		"Unlike in Kafka, internal topics can [start with fewer replicas](operating/topology.md#replication-and-failover).\n\n")
 	for _, k := range byName(BrokerKeys()) {
 		if hasEffect(k) && isTuning(k) && !isOnlyDefault(k) {
 			fmt.Fprintf(&b, "    %s=%s\n", k.Name, k.Default)
@@ -116,7 +116,7 @@ func configurationPage() string {
 }
 
 func riskLists(b *strings.Builder) {
-	b.WriteString("\n## Risky settings\n\nCommands and status [guard](operating/guards.md) these settings, and the broker settings that give their defaults.\n\n")
+	b.WriteString("\n## Risky settings\n\nCommands and status [guard](operating/changes.md#guards) these settings, and the broker settings that give their defaults.\n\n")
 	for i, harm := range []string{DeletesRecords: "Can delete records", WeakensDurability: "Can weaken durability", LocksOut: "Can lock clients out"} {
 		var names, defaults []string
 		for _, k := range slices.Concat(byName(TopicKeys()), byName(BrokerKeys())) {
@@ -178,7 +178,7 @@ const ignoredHead = `# Kafka settings without effect
 *Generated in the same way as the [configuration page](configuration.md).*
 
 Barnabas accepts and reports these settings, so that a file made for Kafka starts, unless it names a
-[security setting that is not enforced](operating/access.md#security-settings-that-stop-the-start). ` + "`barnabas config describe broker 1 KEY --docs`" + ` describes a setting.
+[security setting that is not enforced](operating/authorization.md#security-settings-that-stop-the-start). ` + "`barnabas config describe broker 1 KEY --docs`" + ` describes a setting.
 `
 
 func ignoredPage() string {

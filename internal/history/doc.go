@@ -4,5 +4,5 @@
 // is in the same batch as the change: both are committed, or neither. Offsets, records and schemas change without the
 // controller, and must not wait for it, so the node's [Recorder] delivers their entries afterwards.
 //
-// Package kafkaapi decides what counts as a change. docs/formats/history.md describes the records and messages.
+// Package kafkaapi decides what counts as a change. docs/internals/formats/history.md describes the records and messages.
 package history

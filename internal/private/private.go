@@ -1,5 +1,5 @@
 // Package private names the messages that Barnabas nodes exchange inside Kafka's Envelope request. It does not know
-// their bodies. Package kafkaapi has their authorization and handlers, and docs/formats/private-protocol.md describes them.
+// their bodies. Package kafkaapi has their authorization and handlers, and docs/internals/formats/private-protocol.md describes them.
 package private
 
 import (

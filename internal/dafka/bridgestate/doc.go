@@ -19,5 +19,5 @@
 //
 // Retention and DeleteRecords remove the epochs with their records. So the cluster's metadata has a history for each partition whose
 // producer has epochs or gaps, and the controller commits a new epoch or gap before the leader appends the next record.
-// docs/formats/dafka-bridge.md has the format.
+// docs/internals/formats/dafka-bridge.md has the format.
 package bridgestate

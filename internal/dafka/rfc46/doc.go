@@ -1,7 +1,7 @@
 // Package rfc46 implements the brokerless Dafka protocol between producers, consumers, stores and towers (RFC 46,
 // as the C implementation speaks it). It contains the messages and the state machines, and must not depend on
 // sockets, logs, clocks, files or its driver. Nine of the eighteen messages are the RFC's. Only Barnabas nodes subscribe to the
-// others, which docs/formats/dafka.md lists.
+// others, which docs/internals/formats/dafka.md lists.
 //
 //	Producer ──RECORD, HEAD──▶ Consumer         a partition is what one producer
 //	    ▲ │                      │ ▲            publishes on one topic; its records

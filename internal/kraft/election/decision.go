@@ -26,7 +26,7 @@ type Decision struct {
 // Reason says why a replica leads, or what the partition waits for.
 type Reason int8
 
-// The reasons for a decision. docs/elections.md has the condition for each.
+// The reasons for a decision. docs/internals/leadership.md#elections has the condition for each.
 const (
 	StillLeader Reason = iota
 	FirstComplete

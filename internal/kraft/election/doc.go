@@ -1,4 +1,4 @@
-// Package election decides which replica of a partition may lead. docs/elections.md specifies the protocol.
+// Package election decides which replica of a partition may lead. docs/internals/leadership.md#elections specifies the protocol.
 //
 // The protocol has two parties. On the controller, [Update] derives a partition's ISR, ELR and leader from an event. On
 // each broker, a [Replica] decides whether it accepts that outcome, and describes its log in a [Report].

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The properties are those of docs/elections.md, under the same names.
+// The properties are those of docs/internals/leadership.md#elections, under the same names.
 const (
 	oneWriter          = "one writer: two records have the same offset and epoch"
 	leaderIsComplete   = "complete leader: a leader may commit, and lacks a committed record"

@@ -8,7 +8,7 @@ import (
 )
 
 // ResourceDafkaTopic is a config resource type private to Barnabas, which no request can use. A resource is named after a topic
-// id, and is removed with the topic, except for [DafkaDeletions]. docs/formats/dafka-bridge.md lists the keys.
+// id, and is removed with the topic, except for [DafkaDeletions]. docs/internals/formats/dafka-bridge.md lists the keys.
 const ResourceDafkaTopic ResourceType = 126
 
 // DafkaHistory lists the epochs of a Dafka producer that a partition has had.

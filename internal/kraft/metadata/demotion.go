@@ -15,7 +15,7 @@ func (i *Image) SupportsNodeHealth() bool { return i.AllNodesSupport(NodeHealthV
 // DemotionCause is why a broker is demoted. The numbers are stored in the metadata log.
 type DemotionCause int8
 
-// The causes. docs/node-health.md has the evidence for each.
+// The causes. docs/internals/leadership.md#node-health has the evidence for each.
 const (
 	NotDemoted DemotionCause = iota
 	// Manual means that cluster.demoted lists the broker.

@@ -7,7 +7,7 @@ import (
 )
 
 // ResourceHistory is a config resource type private to Barnabas, which no request can use. Each resource is one entry of
-// the history of changes; see docs/formats/history.md.
+// the history of changes; see docs/internals/formats/history.md.
 const ResourceHistory ResourceType = 125
 
 // HistoryKeyPrefix starts the key of every [HistoryItem].

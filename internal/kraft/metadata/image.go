@@ -60,7 +60,7 @@ type Partition struct {
 	// RestartEpoch is the leader epoch of the latest election whose winner was not an in-sync follower of a leader, or 0.
 	// Such a replica may have restarted and lost records, even if the election counts as clean.
 	RestartEpoch model.Epoch
-	// Unverified are the replicas that had every committed record, but have lost power since; see docs/elections.md.
+	// Unverified are the replicas that had every committed record, but have lost power since; see docs/internals/leadership.md#elections.
 	// Every change record replaces the list, so that a controller without this field clears the list instead of leaving
 	// it outdated.
 	Unverified []model.NodeID

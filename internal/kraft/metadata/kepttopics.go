@@ -18,7 +18,7 @@ import (
 
 // ResourceDeletedTopic is a config resource type private to Barnabas, which no request can use. A resource is named after a
 // topic id. It describes the topic while that is kept, and links the ids that a topic has had before and after an undelete.
-// docs/formats/deleted-topics.md lists the keys.
+// docs/internals/formats/deleted-topics.md lists the keys.
 const ResourceDeletedTopic ResourceType = 124
 
 // UndeleteVersion is a feature that a node registers if it keeps deleted topics. It is never finalized, so that it does not

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// These resource types are Barnabas's own, and no request can name them. docs/formats/mirrors.md lists their keys.
+// These resource types are Barnabas's own, and no request can name them. docs/internals/formats/mirrors.md lists their keys.
 const (
 	// ResourceMirror holds a mirror's definition and state. The resource's name is the mirror's name.
 	ResourceMirror ResourceType = 121

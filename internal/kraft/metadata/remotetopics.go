@@ -102,7 +102,7 @@ func (i *Image) IsRemoteReadOnly() bool { return i.Config(remoteAccess)["read-on
 func RemoteReadOnlyRecord() Record { return memberRecord(remoteAccess, "read-only", true) }
 
 // ownerTerms lists, as its keys, the terms in which this cluster owns the remote storage. Terms distinguish clusters
-// that have the same id; see docs/formats/remote-storage.md.
+// that have the same id; see docs/internals/formats/remote-storage.md.
 var ownerTerms = Resource{ResourceRemoteTopic, "owner-terms"}
 
 // OwnerTerms returns, in order, the cluster's latest terms in remote storage and any that it is about to write there.

@@ -1,5 +1,5 @@
 // Package nodehealth decides which brokers are down and which are degraded, from their own reports and from what other
-// brokers observe. docs/node-health.md has the rules. Package controller turns the verdicts into metadata records.
+// brokers observe. docs/internals/leadership.md#node-health has the rules. Package controller turns the verdicts into metadata records.
 //
 //	healthy ──crash, silence──▶ down ──heartbeat──▶ healthy
 //	healthy ──fault──▶ degraded ──the fault ends──▶ recovering ──healthy period──▶ healthy

@@ -1,5 +1,5 @@
 // Package clustertime derives the time of a cluster from the clocks of its nodes, so that one wrong clock expires nothing
-// (docs/operating/clocks.md). It reads no clock and sends no request: package timekeeper does that.
+// (docs/operating/runbooks.md#the-cluster-time). It reads no clock and sends no request: package timekeeper does that.
 //
 // The cluster time is for whatever is stored, or compared with a stored time. Timeouts use the node's monotonic clock.
 package clustertime

@@ -1,5 +1,5 @@
 // Package serving decides whether a node may still answer a request, although the controller may have replaced it as a
-// leader without its knowledge. It is the leader's side of package nodehealth. docs/operating/cluster.md has the table of
+// leader without its knowledge. It is the leader's side of package nodehealth. docs/operating/topology.md has the table of
 // states and answers.
 //
 // It knows nothing that needs a partition's lock, because a hung disk may hold that lock. Package gate is its driver.

@@ -13,7 +13,7 @@ import (
 
 // gapRecords returns the records that store what the leaders have found missing on the source: skipped offsets, and
 // possibly missed tombstones. A leader does not continue past missed tombstones until that fact is stored, so that no
-// crash can leave a deleted key unnoticed. docs/formats/mirrors.md lists the steps.
+// crash can leave a deleted key unnoticed. docs/internals/formats/mirrors.md lists the steps.
 func (v *supervisor) gapRecords(image *metadata.Image, t *metadata.MirrorTopic, all reports) (records []metadata.Record) {
 	for i := range t.Partitions {
 		r, was := all.of(t, i), t.Partition(i)

@@ -19,7 +19,7 @@ func CheckEnforceable(c *config.Broker, fsys vfs.FS) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	return &config.InvalidError{Message: strings.Join(problems, "; ") + " (docs/operating/access.md)"}
+	return &config.InvalidError{Message: strings.Join(problems, "; ") + " (docs/operating/authorization.md)"}
 }
 
 // unenforced adds the choice of the inter-broker listener, and what only the keystores show, to [config.Broker.Unenforced].

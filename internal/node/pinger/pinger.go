@@ -1,4 +1,4 @@
-// Package pinger is a broker's side of node health (docs/node-health.md). It pings other nodes, reports what it measures
+// Package pinger is a broker's side of node health (docs/internals/leadership.md#node-health). It pings other nodes, reports what it measures
 // to the active controller, and passes on the lease that the controller grants in return. It waits for no disk, and judges
 // nothing: that is the job of package nodehealth.
 //

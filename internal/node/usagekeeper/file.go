@@ -21,7 +21,7 @@ const header = "barnabas-usage 1\n"
 // maxFileBytes is above the JSON of the largest table.
 const maxFileBytes = 1 << 30
 
-// stored is the content of the file, which docs/formats/usage.md describes.
+// stored is the content of the file, which docs/internals/formats/usage.md describes.
 type stored struct {
 	usage.Page
 	// StoppedEpoch is the broker epoch of the process, if it wrote the file at its shutdown.

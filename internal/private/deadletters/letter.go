@@ -23,7 +23,7 @@ type Pointer struct {
 
 const version = 1
 
-// Encode returns the value that docs/formats/dead-letters-topic.md describes.
+// Encode returns the value that docs/internals/formats/dead-letters-topic.md describes.
 func (p Pointer) Encode() []byte {
 	value, _ := binary.Append([]byte{version}, binary.BigEndian, p) // All fields have a fixed size.
 	return value

@@ -20,7 +20,7 @@ import (
 )
 
 // The tunnels. Their numbers are far above the endpoint types and resource types that Kafka assigns.
-// docs/formats/private-protocol.md links to the messages of each.
+// docs/internals/formats/private-protocol.md links to the messages of each.
 const (
 	Changes       = 115
 	DeadLetters   = 116 // The numbers from 117 to 119 are types of settings.

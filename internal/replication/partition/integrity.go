@@ -12,7 +12,7 @@ import (
 )
 
 // This file connects a partition to the state machine [election.Replica], which decides whether a replica that may have
-// lost records may lead or truncate. docs/elections.md specifies the rules.
+// lost records may lead or truncate. docs/internals/leadership.md#elections specifies the rules.
 
 // ErrLeaderLacksCommitted says that following the leader would truncate committed records.
 var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed records")

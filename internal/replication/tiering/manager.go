@@ -1,7 +1,7 @@
 // Package tiering connects a node's tiered partitions with remote storage. Leaders upload segments, apply retention and
 // delete abandoned uploads. Followers look up what has been uploaded, so that they can evict it. Any replica reads
 // remote records for consumers, and the active controller deletes the objects of deleted topics. Package catalog makes
-// the decisions, and docs/decisions/0010-the-bucket-is-the-index.md explains the design.
+// the decisions, and docs/internals/decisions/0010-the-bucket-is-the-index.md explains the design.
 //
 // No lock of a partition is held during a request to remote storage, and no error from there takes a partition offline.
 //

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// The key types of _schemas. See docs/formats/schemas-topic.md.
+// The key types of _schemas. See docs/internals/formats/schemas-topic.md.
 const (
 	schemaKey        = "SCHEMA"
 	configKey        = "CONFIG"

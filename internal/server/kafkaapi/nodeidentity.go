@@ -47,7 +47,7 @@ func (p *peerPolicy) isNode(conn *connection, roles config.Roles) bool {
 	return conn.software.name == peers.SoftwareName && p.isPeer(conn, roles)
 }
 
-// nodeRoles returns the roles in which a connection may act as a node. The table in docs/operating/nodes-tls.md has
+// nodeRoles returns the roles in which a connection may act as a node. The table in docs/operating/authentication.md#secure-the-traffic-between-nodes has
 // the same rules.
 func (p *peerPolicy) nodeRoles(conn *connection) config.Roles {
 	switch {

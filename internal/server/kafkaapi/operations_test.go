@@ -33,7 +33,7 @@ func TestEveryRequestDeclaresItsListeners(t *testing.T) {
 }
 
 func TestEveryRequestDeclaresItsKind(t *testing.T) {
-	// A replaced leader answers these from what it has, as docs/operating/cluster.md says.
+	// A replaced leader answers these from what it has, as docs/operating/topology.md says.
 	mayBeBehind := []wire.Key{wire.FetchKey, wire.ListOffsetsKey, wire.OffsetForLeaderEpochKey, wire.DescribeProducersKey}
 	for _, op := range supportedAPIs() {
 		if op.kind < serving.Local || op.kind > serving.Write {

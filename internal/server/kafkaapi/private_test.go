@@ -13,7 +13,7 @@ import (
 
 // The page has the released bytes, so this also fails if a message changes.
 func TestPrivateMessagesAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/formats/private-protocol.md")
+	page, err := os.ReadFile("../../../docs/internals/formats/private-protocol.md")
 	if err != nil {
 		t.Fatal(err)
 	}

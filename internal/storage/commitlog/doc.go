@@ -8,7 +8,7 @@
 // A segment is named by its base offset in 20 digits and holds the batches up to the next segment's base offset.
 // Only the last segment, the active one, grows. NAME.log is accompanied by NAME.index (offset to position),
 // NAME.timeindex, NAME.txnindex (aborted transactions, if any) and NAME.snapshot (producer state at that offset,
-// opaque to this package). docs/formats/log-directory.md specifies the formats.
+// opaque to this package). docs/internals/formats/log-directory.md specifies the formats.
 //
 // # Durability
 //

@@ -13,7 +13,7 @@ import (
 
 // Recovery has three steps. The survey reads the part of the log that the recovery point does not cover, and changes
 // nothing. planRecovery, a pure function, decides what to do about the findings. Then the plan is applied.
-// docs/decisions/0012-recovery-by-design.md has the reasoning.
+// docs/internals/decisions/0012-recovery-by-design.md has the reasoning.
 
 // finding is what the survey found in one segment.
 type finding struct {

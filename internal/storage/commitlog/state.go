@@ -19,7 +19,7 @@ import (
 )
 
 // StateFile holds all that Barnabas stores about a log beyond Kafka's files. A log that has only been appended to,
-// with ordered timestamps, has none. docs/formats/log-directory.md specifies it.
+// with ordered timestamps, has none. docs/internals/formats/log-directory.md specifies it.
 const StateFile = "barnabas-state"
 
 const (

@@ -14,5 +14,5 @@
 //	TOPIC-N                            the log of a partition
 //
 // Kafka's checkpoints are written for compatibility; Barnabas recovers from barnabas-marks.
-// docs/formats/data-directory.md specifies the formats.
+// docs/internals/formats/data-directory.md specifies the formats.
 package datadir

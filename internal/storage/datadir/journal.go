@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// The journal is the write-ahead log of a data directory; see docs/decisions/0008-journal.md. Its files are filled with
+// The journal is the write-ahead log of a data directory; see docs/internals/decisions/0008-journal.md. Its files are filled with
 // zeros before their first use and never grow, so a frame overwrites allocated blocks, and its sync writes no file
 // system metadata.
 

@@ -12,7 +12,7 @@ import (
 
 const (
 	journalVersion = 2
-	// These are the positions of a frame's fields after its length and checksum; see docs/formats/data-directory.md.
+	// These are the positions of a frame's fields after its length and checksum; see docs/internals/formats/data-directory.md.
 	versionAt, saltAt, numberAt, previousAt, entriesAt = 8, 9, 17, 25, 33
 	// entryHeaderBytes is the size of the header before an entry's topic name and batches.
 	entryHeaderBytes = 16 + 4 + 8 + 4 + 2 + 4

@@ -69,7 +69,7 @@ func (j *testJournal) parse(files [][]byte) (batches string, damaged bool) {
 	return batches, c.Damage != nil
 }
 
-// The files have the bytes that docs/formats/data-directory.md specifies.
+// The files have the bytes that docs/internals/formats/data-directory.md specifies.
 func TestJournalFormat(t *testing.T) {
 	j := newTestJournal(t, vfs.NewMem(), "/", 1, 2*vfs.BlockSize)
 	j.write(0, "a")

@@ -53,7 +53,7 @@ func RestrictDirectory(s Store) error {
 	return err
 }
 
-// isTopLevelName reports whether keys begin with this element in the layout of docs/formats/remote-storage.md.
+// isTopLevelName reports whether keys begin with this element in the layout of docs/internals/formats/remote-storage.md.
 func isTopLevelName(name string) bool {
 	return slices.Contains([]string{"abandoned", "backups", "owners", "v1"}, name) || strings.HasPrefix(name, "doctor-")
 }

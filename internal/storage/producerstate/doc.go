@@ -18,5 +18,5 @@
 // the log.
 //
 // It follows KIP-98, KIP-360 and KIP-890 as implemented in Apache Kafka 4.4.0. Snapshots are Kafka's .snapshot
-// files; see docs/formats/producer-snapshot.md.
+// files; see docs/internals/formats/producer-snapshot.md.
 package producerstate

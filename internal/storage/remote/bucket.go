@@ -1,4 +1,4 @@
-// Package remote reads and writes the objects of tiered storage, as docs/formats/remote-storage.md specifies them. It
+// Package remote reads and writes the objects of tiered storage, as docs/internals/formats/remote-storage.md specifies them. It
 // knows the layout and verifies checksums. It does not know replicas or settings: its callers decide what to upload and
 // what to delete, with the help of package catalog.
 package remote

@@ -143,7 +143,7 @@ func TestReusedNameHasNoRightsOnceTheNotesAreFollowed(t *testing.T) {
 	})
 }
 
-// This is the procedure "A delegation token" in docs/operating/leaked-credential.md.
+// This is the procedure "A delegation token" in docs/operating/rotate.md.
 func TestTokenOfAnOwnerWhoHasLeftCanBeExpired(t *testing.T) {
 	onSecuredSite(t, func(t *testing.T, s *site) {
 		s.prepare("user add pepi -p secret")

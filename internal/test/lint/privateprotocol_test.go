@@ -7,11 +7,11 @@ import (
 )
 
 func TestTaggedFieldsAndFeaturesAreDocumented(t *testing.T) {
-	page := read(t, "../../../docs/formats/private-protocol.md")
+	page := read(t, "../../../docs/internals/formats/private-protocol.md")
 	fields := regexp.MustCompile(`"name": "(\w+)".*"tag": (\d{5})`).FindAllStringSubmatch(read(t, "../../../tools/wiregen/ours.go"), -1)
 	for _, field := range fields {
 		if !strings.Contains(page, "| "+field[2]+" | `"+field[1]+"` |") {
-			t.Errorf("docs/formats/private-protocol.md lacks the field %s with the tag %s", field[1], field[2])
+			t.Errorf("docs/internals/formats/private-protocol.md lacks the field %s with the tag %s", field[1], field[2])
 		}
 	}
 	tree, err := repository()
@@ -27,7 +27,7 @@ func TestTaggedFieldsAndFeaturesAreDocumented(t *testing.T) {
 	}
 	for _, feature := range features {
 		if !strings.Contains(page, "| `"+feature[1]+"` |") {
-			t.Errorf("docs/formats/private-protocol.md lacks the feature %s", feature[1])
+			t.Errorf("docs/internals/formats/private-protocol.md lacks the feature %s", feature[1])
 		}
 	}
 	if len(fields) == 0 || len(features) == 0 {

@@ -22,7 +22,7 @@ func (c *Cluster) addWithMutualTLS(t *testing.T, keystore, truststore string) {
 		"ssl.endpoint.identification.algorithm=", "ssl.keystore.location="+keystore, "ssl.truststore.location="+truststore)))
 }
 
-// The steps are those of "A CA's private key" in docs/operating/leaked-credential.md.
+// The steps are those of "A CA's private key" in docs/operating/rotate.md.
 func TestCAOfNodesIsReplacedInTheirFiles(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		oldCA, newCA := testca.New(t, "old"), testca.New(t, "new")

@@ -9,7 +9,7 @@ import (
 )
 
 // serviceTimeout is how long after the last fault each client must have been served again. It allows for a session timeout,
-// an election and replica.lag.time.max.ms in a row. docs/fault-tests.md states it.
+// an election and replica.lag.time.max.ms in a row. docs/internals/testing.md#fault-tests states it.
 const serviceTimeout = time.Minute
 
 var errNotServed = errors.New("not served again")

@@ -18,7 +18,7 @@ import (
 var twinPattern = flag.String("twin-pattern", "", "run only the seeds of TestTwins whose schedules match this regular expression")
 
 // Each seed runs one schedule of faults with node health and without it. The first run must not be worse than the second,
-// beyond the trade-offs of docs/node-health.md.
+// beyond the trade-offs of docs/internals/leadership.md#node-health.
 func TestTwins(t *testing.T) {
 	//test:quick,thorough
 	pattern, err := regexp.Compile(*twinPattern)
@@ -109,7 +109,7 @@ type allowance struct {
 	pause         time.Duration
 }
 
-// tradeOffs has the figures of "Trade-offs" in docs/node-health.md. Change both together.
+// tradeOffs has the figures of "Trade-offs" in docs/internals/leadership.md#node-health. Change both together.
 func (s twinSchedule) tradeOffs(kind producerKind) (a allowance) {
 	for i, f := range s.faults {
 		a.doubled++

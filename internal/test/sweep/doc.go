@@ -6,7 +6,7 @@
 // reads fail, or the file systems lack some capabilities. A partition's whole directory may be swapped for an older one,
 // or for another replica's.
 //
-// "make test" runs a sample, and docs/fault-tests.md has the command for a long run. The test binary has these flags:
+// "make test" runs a sample, and docs/internals/testing.md#fault-tests has the command for a long run. The test binary has these flags:
 //
 //	-cases FROM-TO  run these cases, and print a summary by kind of file
 //	-files REGEXP   damage only files whose kind matches, such as 'plain-0/N.log'

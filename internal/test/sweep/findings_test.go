@@ -442,7 +442,7 @@ func TestCopyWithoutProducerSnapshotsOfTieredLog(t *testing.T) {
 	}
 }
 
-// This is the procedure of docs/operating/replace-disk.md for a node whose metadata is damaged.
+// This is the procedure of docs/operating/nodes.md#replace-a-node-or-its-disk for a node whose metadata is damaged.
 func TestSoleReplicaIsCopiedToRejoinedNode(t *testing.T) {
 	example(t, loadEvents(t, 3), stop, func(c *cluster) error {
 		old := c.snapshot()

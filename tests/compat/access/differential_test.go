@@ -34,7 +34,7 @@ func TestRejectsWhatKafkaRejects(t *testing.T) {
 	}
 	for e, needed := range allowed {
 		if !needed && compared == len(layout.All()) {
-			t.Errorf("no layout needs this exception, so remove it from docs/formats/private-protocol.md: %+v", e)
+			t.Errorf("no layout needs this exception, so remove it from docs/internals/formats/private-protocol.md: %+v", e)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // exception lets Barnabas serve a probe that Kafka rejects, to the clients to which Kafka serves another on the same port.
 type exception struct{ listener, probe, ifKafkaServes string }
 
-// exceptions are those of docs/formats/private-protocol.md, and say whether a layout has needed them.
+// exceptions are those of docs/internals/formats/private-protocol.md, and say whether a layout has needed them.
 type exceptions map[exception]bool
 
 func readExceptions(t *testing.T) exceptions {
@@ -23,11 +23,11 @@ func readExceptions(t *testing.T) exceptions {
 	known := func(cell string) string {
 		name := strings.Trim(cell, "`")
 		if !slices.ContainsFunc(probes, func(p probe) bool { return p.name == name }) {
-			t.Fatalf("docs/formats/private-protocol.md names %s, which is not a probe", cell)
+			t.Fatalf("docs/internals/formats/private-protocol.md names %s, which is not a probe", cell)
 		}
 		return name
 	}
-	for _, row := range tableAfter(t, readFile(t, "../../../docs/formats/private-protocol.md"), "## Requests that Kafka rejects") {
+	for _, row := range tableAfter(t, readFile(t, "../../../docs/internals/formats/private-protocol.md"), "## Requests that Kafka rejects") {
 		for name := range strings.SplitSeq(row[1], ", ") {
 			all[exception{row[0], known(name), known(row[2])}] = false
 		}

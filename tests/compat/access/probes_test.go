@@ -213,7 +213,7 @@ func TestEveryRequestHasAProbe(t *testing.T) {
 	for _, api := range wire.APIs() {
 		need(api.Name, func(q wire.Request) bool { return q.Key() == api.Key })
 	}
-	page := readFile(t, "../../../docs/formats/private-protocol.md")
+	page := readFile(t, "../../../docs/internals/formats/private-protocol.md")
 	for _, row := range tableAfter(t, page, "## Messages between nodes") {
 		prefix, err := strconv.Unquote(strings.Trim(row[0], "`"))
 		must(t, err)

@@ -117,7 +117,7 @@ func (c *Cluster) loginGrants(user string) (all []grant) {
 	return all
 }
 
-const howToExpireToken = `run kafka-delegation-tokens.sh --expire as its owner or a renewer: see "A delegation token" in docs/operating/leaked-credential.md`
+const howToExpireToken = `run kafka-delegation-tokens.sh --expire as its owner or a renewer: see "A delegation token" in docs/operating/rotate.md`
 
 // tokenGrants includes the tokens that the user has requested or may renew, because it can read their secrets.
 func (c *Cluster) tokenGrants(user string) (all []grant) {

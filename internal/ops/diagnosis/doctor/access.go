@@ -19,7 +19,7 @@ func (d *doctor) checkAccess(check string, settings map[string]string, ports []e
 		return
 	}
 	for _, u := range config.UnenforcedIn(settings) {
-		d.change(check, u.Advice+": docs/operating/access.md", "%s is not enforced", u.Setting)
+		d.change(check, u.Advice+": docs/operating/authorization.md", "%s is not enforced", u.Setting)
 	}
 	for _, listener := range splitList(settings["listeners"]) {
 		name, address, _ := strings.Cut(listener, "://")
@@ -86,7 +86,7 @@ func (d *doctor) checkListener(check, listener, name string, settings map[string
 	case !authenticates:
 		d.note(check, "review the ACLs: barnabas acl list", "any client that reaches %s may do what ACLs allow for ANONYMOUS or all users", listener)
 	case !acls:
-		d.note(check, "enable ACLs: docs/operating/access.md", "every user of %s may read and change %s", listener, everything)
+		d.note(check, "enable ACLs: docs/operating/authorization.md", "every user of %s may read and change %s", listener, everything)
 	case l.Encrypted():
 		d.okFor(check, listener, "%s encrypts traffic, authenticates clients and enforces ACLs", listener)
 	}
@@ -97,7 +97,7 @@ func (d *doctor) checkListener(check, listener, name string, settings map[string
 		} else if authenticates && (slices.Contains(mechanisms, "PLAIN") || slices.Contains(mechanisms, "OAUTHBEARER")) {
 			what = "records, and passwords or tokens,"
 		}
-		d.note(check, "use SSL or SASL_SSL: docs/operating/tls.md", "%s does not encrypt: %s can be read in transit", listener, what)
+		d.note(check, "use SSL or SASL_SSL: docs/operating/authentication.md", "%s does not encrypt: %s can be read in transit", listener, what)
 	}
 }
 

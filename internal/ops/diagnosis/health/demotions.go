@@ -17,7 +17,7 @@ const Demoted = "cluster.demoted"
 
 // Demotion says why a running broker gives up its leaderships and leaves the ISRs.
 type Demotion struct {
-	// Cause is a name from docs/node-health.md, such as "slow-disk". Since is when it last changed.
+	// Cause is a name from docs/internals/leadership.md#node-health, such as "slow-disk". Since is when it last changed.
 	Cause string    `json:"cause"`
 	Since time.Time `json:"since"`
 	// Evidence describes the fault, and HealthySeconds is how long the broker must be without it to return. A manual

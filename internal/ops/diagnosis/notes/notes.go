@@ -89,7 +89,7 @@ func (l List) Lines() (lines []string) {
 	return lines
 }
 
-// MarshalJSON gives the notes the fields that docs/diagnosis.md names.
+// MarshalJSON gives the notes the fields that docs/troubleshooting.md#read-the-brokers-notes names.
 func (l List) MarshalJSON() ([]byte, error) {
 	type view struct {
 		Kind     finding.Kind `json:"kind"`

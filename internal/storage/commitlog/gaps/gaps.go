@@ -3,7 +3,7 @@
 //
 // The rule is that a segment ends where the next one begins, unless its [Entry] says otherwise. Barnabas stores an entry
 // before it leaves such a gap. Kafka and earlier releases store none, so a gap in what they may have compacted is unknown,
-// unless something still refers to the missing batches. docs/formats/log-directory.md has the rule as a table.
+// unless something still refers to the missing batches. docs/internals/formats/log-directory.md has the rule as a table.
 package gaps
 
 import (

@@ -12,7 +12,7 @@ const wide = 3e9
 
 func stored(records ...Entry) Stored { return Stored{Segments: records} }
 
-// These are the rows of the table in docs/formats/log-directory.md, and their bounds.
+// These are the rows of the table in docs/internals/formats/log-directory.md, and their bounds.
 func TestGapAfterSegment(t *testing.T) {
 	plain := Segment{Base: 10, End: 15, Next: 20, Size: 5}
 	thinned, recovered, indexed := plain, plain, plain
