@@ -21,6 +21,9 @@ func (f *Flags) AddConnectFlags(cmd *cobra.Command) {
 
 // OpenConnectWorker returns the client of the worker that the flags or the clusters file name, or nil.
 func (f *Flags) OpenConnectWorker() (*worker.Client, error) {
+	if f.Resolved == nil { // The command has no flags.
+		return nil, nil
+	}
 	w, err := worker.Open(f.Resolved)
 	if err != nil {
 		return nil, misuse.Errorf("%w", err)

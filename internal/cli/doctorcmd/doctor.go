@@ -67,10 +67,11 @@ func (f *doctorFlags) run(cmd *cobra.Command) error {
 	m := f.Open()
 	defer m.Close()
 	status := output.StatusLine(cmd.ErrOrStderr())
+	connectWorker, _ := f.OpenConnectWorker() // The checks do without it, and the connect command reports what is wrong.
 	findings, nodes := doctor.Run(cmd.Context(), admin.New(m), doctor.Options{
 		Brokers: f.Brokers, BrokersGiven: f.BrokersGiven,
 		Conn: f.Conn, Timeout: f.Timeout, DataDirs: f.dataDirs, Progress: status,
-		RemoteStorageURL: f.remoteStorageURL, OpenRemoteStorage: f.bucket.OpenWithoutRetries,
+		RemoteStorageURL: f.remoteStorageURL, OpenRemoteStorage: f.bucket.OpenWithoutRetries, ConnectWorker: connectWorker,
 	})
 	status("")
 	changes := 0

@@ -97,7 +97,7 @@ open transactions and lost offsets. For a share group, it also counts the dead l
 	return f.GroupCommand(cmd, func(cmd *cobra.Command, group string) error {
 		err := connect.Reading[*diagnosedGroup]{
 			Read: func(ctx context.Context, a *admin.Client) (*diagnosedGroup, error) {
-				return describeGroup(ctx, a, group)
+				return describeGroup(ctx, f, a, group)
 			},
 			Show: func(out io.Writer, g *diagnosedGroup) error {
 				return errors.Join(printGroup(out, &g.Group), printDeadLetters(out, g.DeadLetters))
@@ -119,7 +119,7 @@ type diagnosedGroup struct {
 }
 
 // describeGroup returns a description that may have gaps.
-func describeGroup(ctx context.Context, a *admin.Client, group string) (*diagnosedGroup, error) {
+func describeGroup(ctx context.Context, f *connect.Flags, a *admin.Client, group string) (*diagnosedGroup, error) {
 	found, err := groups.Find(ctx, a, group)
 	if err != nil {
 		return nil, adminerr.First(err)
@@ -133,7 +133,7 @@ func describeGroup(ctx context.Context, a *admin.Client, group string) (*diagnos
 	}
 
 	if err == nil || incomplete.IsPartial(err) {
-		g.GroupReport = facts.Group(ctx, a, found.Group, g.Offsets)
+		g.GroupReport = facts.Group(ctx, a, found.Group, g.Offsets, sinksOf(f))
 	}
 	if groups.IsShare(found.Type) {
 		g.DeadLetters = groups.CountDeadLetters(ctx, a, group)

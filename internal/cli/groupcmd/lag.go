@@ -61,7 +61,7 @@ func groupLag(cmd *cobra.Command, f *connect.Flags, group string) error {
 		Read: func(ctx context.Context, a *admin.Client) (r lagReport, err error) {
 			r.offsets, err = groups.Lag(ctx, a, group)
 			if err == nil || incomplete.IsPartial(err) {
-				r.diagnosis = facts.NamedGroup(ctx, a, group, r.offsets, new(facts.Sinks))
+				r.diagnosis = facts.NamedGroup(ctx, a, group, r.offsets, sinksOf(f))
 			}
 			if err == nil && !f.JSON {
 				r.unlisted = groups.Unlisted(ctx, a, r.offsets)

@@ -23,13 +23,19 @@ func remarksOn(cmd *cobra.Command, r *facts.GroupReport) []string {
 	return lines
 }
 
+// sinksOf returns the source of the notes on a sink's connector.
+func sinksOf(f *connect.Flags) *facts.Sinks {
+	w, _ := f.OpenConnectWorker() // A note does without it, and the connect command reports what is wrong.
+	return &facts.Sinks{Worker: w}
+}
+
 // explainMissingGroup prints the notes on a group if a command has failed to find it. Expired offsets take their group with them.
 func explainMissingGroup(cmd *cobra.Command, f *connect.Flags, group string, failure error) {
 	if !errors.Is(failure, wire.GroupIDNotFound) {
 		return
 	}
 	_ = f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error { // The command reports its own failure.
-		if r := facts.MissingGroup(ctx, a, group); len(r.Notes) > 0 {
+		if r := facts.MissingGroup(ctx, a, group, sinksOf(f)); len(r.Notes) > 0 {
 			connect.PrintRemarks(cmd.ErrOrStderr(), remarksOn(cmd, &r))
 		}
 		return nil

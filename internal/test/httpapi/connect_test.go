@@ -137,6 +137,7 @@ func TestConnectWorkerNeedsAnAdministrator(t *testing.T) {
 				c.allowToSeeConnectors("olga", "connect-status")
 			}
 			n.page("olga", "/connector?name=sink").expect(t, 200, "Trace of task 1").lacks(t, "castle", "opensesame", "tasks.max", "hx-post")
+			n.page("olga", "/group?id=connect-sink").lacks(t, "castle", "opensesame")
 			n.page("olga", "/connector/settings?name=sink").expect(t, 403, "ALTER")
 			for _, path := range []string{"s", "/settings", "/pause", "/stop", "/resume", "/restart", "/reset-offsets", "/delete"} {
 				n.submit("olga", "/connector"+path, "name", "sink", "confirm", "sink", "settings", sinkSettings).expect(t, 403, "ALTER")
@@ -205,12 +206,25 @@ func TestConnectCommandsChange(t *testing.T) {
 	if got := worker.takeChanges(); strings.Contains(got, "/connectors") {
 		t.Errorf("the worker got %s", got)
 	}
-	run("admin", "create --name a/b "+file).expect(t, 0, "magic.word: (none) -> (hidden)")
+	run("admin", "create --name a/b "+file).expect(t, 1, "has a slash")
+	run("admin", "create --name a;b "+file).expect(t, 0, "magic.word: (none) -> (hidden)")
 	run("admin", "restart sink --only-failed").expect(t, 0, "restarted connector sink")
 	run("olga", "pause sink").expect(t, 0, "missing from the cluster's history")
-	response{body: worker.takeChanges()}.expect(t, 0, `"name":"a/b"`).expect(t, 0, "restart?includeTasks=true&onlyFailed=true").expect(t, 0, "PUT /connectors/sink/pause")
+	response{body: worker.takeChanges()}.expect(t, 0, `"name":"a;b"`).expect(t, 0, "restart?includeTasks=true&onlyFailed=true").expect(t, 0, "PUT /connectors/sink/pause")
 
-	worker.set(func() { worker.clusterID = "staging" })
+	// A worker that forwarded this request to its leader would have it delete the connector "sink".
+	worker.set(func() {
+		worker.intercept = func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodDelete && r.URL.Query().Get("forward") == "false" {
+				w.WriteHeader(http.StatusConflict)
+			}
+			fmt.Fprint(w, "{}")
+		}
+	})
+	run("admin", "delete sink;old").expect(t, 1, "give the URLs of all workers")
+	worker.takeChanges()
+
+	worker.set(func() { worker.clusterID, worker.intercept = "staging", nil })
 	run("admin", "delete sink").expect(t, 1, "uses another Kafka cluster")
 	if got := worker.takeChanges(); got != "" {
 		t.Errorf("the worker of another cluster got %s", got)

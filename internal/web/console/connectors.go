@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/connect/secrets"
 	"github.com/barnabas-log/barnabas/internal/ops/connect/status"
 	"github.com/barnabas-log/barnabas/internal/ops/connect/worker"
+	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/facts"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
@@ -36,6 +37,12 @@ func (r *request) connectWorker() (*worker.Client, error) {
 		return nil, nil
 	}
 	return r.opts.Connect.Worker()
+}
+
+// sinks returns the source of the notes on a sink's connector.
+func (r *request) sinks() *facts.Sinks {
+	w, _ := r.connectWorker() // A note does without it, and the list of connectors reports what is wrong.
+	return &facts.Sinks{Worker: w}
 }
 
 func (r *request) mayUseWorker() bool {

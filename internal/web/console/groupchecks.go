@@ -29,7 +29,7 @@ const concurrentChecks = 8
 func (r *request) checkGroups(rows []*groupRow) {
 	ctx, cancel := context.WithTimeout(r.ctx, incomplete.ResponseLimit)
 	defer cancel()
-	a, sinks := r.promptReader(), new(facts.Sinks)
+	a, sinks := r.promptReader(), r.sinks()
 	parallel.For(concurrentChecks, len(rows), func(i int) {
 		if row := rows[i]; !row.LacksOffsets && ctx.Err() == nil {
 			row.Check = checkGroup(ctx, a, row, sinks)

@@ -188,7 +188,7 @@ func (r *request) showGroup() error {
 	r.warn("the offsets", err)
 	page.LacksOffsets = err != nil
 	r.measureLag(offsets)
-	page.Diagnosis = new(facts.Group(r.ctx, r.promptReader(), g, offsets))
+	page.Diagnosis = new(facts.Group(r.ctx, r.promptReader(), g, offsets, r.sinks()))
 	page.Events = latestEvents(page.Diagnosis.History)
 	rows := make([]offsetRow, len(offsets))
 	for i, o := range offsets {

@@ -25,7 +25,7 @@ func (r *request) explainMissingGroup(group string, err error) error {
 	}
 
 	e := classify(err)
-	for _, n := range facts.MissingGroup(r.ctx, r.promptReader(), group).Notes {
+	for _, n := range facts.MissingGroup(r.ctx, r.promptReader(), group, r.sinks()).Notes {
 		e.Message = strings.TrimSuffix(e.Message, ".") + ". " + notes.Text(n)
 	}
 	return e

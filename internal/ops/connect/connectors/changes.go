@@ -122,6 +122,9 @@ func (m *Manager) Create(ctx context.Context, settings secrets.Settings) (*Chang
 	if name == "" {
 		return nil, reject("the settings lack the connector's %q", NameSetting)
 	}
+	if strings.Contains(name, "/") {
+		return nil, reject("the name %s has a slash: Connect would create the connector, but reject every request for it", phrase.Printable(name))
+	}
 	settings = maps.Clone(settings)
 	settings[NameSetting] = &name
 

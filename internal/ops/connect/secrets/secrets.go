@@ -25,7 +25,9 @@ const secretWords = `passw(?:or)?d|passphrase|pwd|secret|token|credentials?|auth
 
 var (
 	secretName = regexp.MustCompile(`(?i)` + secretWords + `|jaas|user[._-]?info|keyfile|[._-](?:pass|sas)$|` +
-		`(?:keystore|ssl|auth|encryption|signing|subscription|sas)[._-]?key$|(?:http|request)[\w.-]*headers$`)
+		`(?:keystore|ssl|auth|encryption|signing|subscription|sas|master|shared|client|consumer|app|application|data)[._-]?keys?$`)
+	// headersName matches the settings that can list HTTP headers, any of which may be a credential.
+	headersName = regexp.MustCompile(`(?i)headers(?:$|[._-](?:additional|static|custom))`)
 	// aboutSecret matches the names that only say where a secret is, or how it is used.
 	aboutSecret = regexp.MustCompile(`(?i)[._-](?:url|uri|endpoint|class|provider|source|type|enabled?|location|ms|seconds)$`)
 	// reference matches a value that a config provider resolves on the worker, such as ${file:/etc/db.properties:password}.
@@ -34,16 +36,21 @@ var (
 	// credentials has the forms of a secret within a text. The secret is each pattern's last group.
 	credentials = []*regexp.Regexp{
 		regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----(.*?)(?:-----END|$)`),
-		regexp.MustCompile(`(?i)(?:authorization["']?\s*[=:]\s*["']?basic|\bbearer) +([\w.~+/=-]{8,})`),
-		regexp.MustCompile(`(?i)(?:` + secretWords + `|\bsig|\bpass)(?:\\?["']\s*:|\s*=)\s*(` + parameterValue + `)`),
+		regexp.MustCompile(`(?i)authorization["']?\s*[=:]\s*["']?\w+ +([\w.~+/=-]+)`),
+		regexp.MustCompile(`(?i)\bbearer +([\w.~+/=-]{8,})`),
+		regexp.MustCompile(`(?i)[_-](?:token|key|secret):([^\s,&;|/]+)`),
+		// The character before a parameter says which one ends it, so the others can be part of the secret.
+		regexp.MustCompile(`(?i)[?&](?:[\w.-]*(?:` + secretWords + `|key)|code|appid|auth)=([^\s&]+)`),
+		regexp.MustCompile(`(?i);[\w.-]*(?:` + secretWords + `)=(` + delimitedValue + `|[^;\n]+)`),
+		regexp.MustCompile(`(?i)(?:` + secretWords + `|\bsig|\bpass)(?:\\?["']\s*:|\s*=)\s*(` + delimitedValue + `|[^\s&;]+)`),
 		// People do not escape the passwords in URLs. Only digits before a separator are taken for a port.
 		regexp.MustCompile(`://[^\s:/?#]*:([^\s/?#;]+|\d*[^\s@/?#;\d][^\s@]*)@`),
 		regexp.MustCompile(`(?i)jdbc:oracle:\w+:[^\s/@]+/("[^"]*"|[^\s@]+)@`),
 	}
 )
 
-// parameterValue is a reference, a text in quotes or braces, or else ends where the next parameter would begin.
-const parameterValue = `\$\{[^{}]*\}|\\"[^"]*"|"(?:[^"\\]|\\.)*"|'[^']*'|\{(?:[^}]|\}\})*\}|[^\s&;]+`
+// delimitedValue is a reference, or a text in quotes or braces.
+const delimitedValue = `\$\{[^{}]*\}|\\"[^"]*"|"(?:[^"\\]|\\.)*"|'[^']*'|\{(?:[^}]|\}\})*\}`
 
 // Rules say which settings of one connector are secret.
 type Rules struct {
@@ -56,12 +63,19 @@ func (r Rules) isSecret(name, value string) bool {
 	if value == "" || reference.MatchString(value) {
 		return false
 	}
-	return slices.Contains(r.Passwords, name) || secretName.MatchString(name) && !aboutSecret.MatchString(name)
+	if headersName.MatchString(name) && strings.ContainsAny(value, ":=") { // Without values, it only names a record's headers.
+		return true
+	}
+	isNamedSecret := secretName.MatchString(name) && !aboutSecret.MatchString(name)
+	return isNamedSecret || slices.Contains(r.Passwords, name)
 }
 
 func (r Rules) hideValue(name, value string) string {
 	if r.isSecret(name, value) {
 		return Hidden
+	}
+	if reference.MatchString(value) {
+		return value
 	}
 	return HideCredentials(value)
 }
@@ -91,7 +105,7 @@ func cutCredentials(text string) (hidden string, found []string) {
 		for _, match := range form.FindAllStringSubmatchIndex(text, -1) {
 			from, to := match[len(match)-2], match[len(match)-1]
 			secret := strings.Trim(text[from:to], `"'\`)
-			if secret == "" || reference.MatchString(secret) {
+			if secret == "" || secret == Hidden || reference.MatchString(secret) {
 				continue
 			}
 			found = append(found, secret)

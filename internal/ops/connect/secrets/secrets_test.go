@@ -20,12 +20,12 @@ func TestHideSettings(t *testing.T) {
 	rules := Rules{Passwords: []string{"magic.word"}}
 	for _, name := range strings.Fields(`magic.word database.password aws.secret.access.key consumer.override.sasl.jaas.config snowflake.private.key
 		value.converter.basic.auth.user.info gcs.credentials.json keyfile splunk.hec.token ssl.keystore.key datadog.api_key http.headers
-		azblob.account.key rabbitmq.pass`) {
-		if got := *rules.Hide(settingsOf(name + "=x"))[name]; got != Hidden {
+		azblob.account.key rabbitmq.pass headers http.headers.additional connect.cosmos.master.key cipher_data_keys`) {
+		if got := *rules.Hide(settingsOf(name + "=x:y"))[name]; got != Hidden {
 			t.Errorf("%s is shown as %q", name, got)
 		}
 	}
-	shown := settingsOf("key.converter=a.B", "message.key.columns=id", "transforms.x.key=id", "database.user=olga", "database.password=",
+	shown := settingsOf("key.converter=a.B", "message.key.columns=id", "transforms.x.key=id", "transforms.x.headers=a,b", "p=${file:/etc/db-secret:password}", "database.user=olga", "database.password=",
 		"sasl.oauthbearer.token.endpoint.url=https://id.example/token", "connection.password=${file:/etc/db.properties:password}",
 		"connection.url=jdbc:postgresql://db:5432/shop?user=olga@shop&password=${env:PASSWORD}", "value.converter.basic.auth.credentials.source=USER_INFO")
 	shown["errors.tolerance"] = nil
@@ -41,6 +41,8 @@ func TestHideCredentials(t *testing.T) {
 		`PlainLoginModule required username="olga" password=‹"two \" words"›;`, `{"api_key": ‹"s3cret"›, "user": "olga"}`,
 		"Authorization: Basic ‹b2xnYTpzM2NyZXQ=›", "sent Bearer ‹eyJhbGciOi.abc›.", "AccountName=shop;AccountKey=‹abc==›;",
 		"https://store.example/x?sv=1&sig=‹abc%3D›", "-----BEGIN PRIVATE KEY-----‹\nMIIE\n›-----END PRIVATE KEY-----",
+		"mongodb://db/?authMechanismProperties=AWS_SESSION_TOKEN:‹abc›&w=1", "https://fn.example/run?code=‹abc›&x=1", "https://api.example/?key=‹abc›",
+		"jdbc:postgresql://db/shop?password=‹a;b›&ssl=true", "jdbc:sqlserver://db;password=‹a&b c›;user=olga",
 		`FATAL: password authentication failed for user "olga"`, "http://connect:8083/users/olga@shop", "Unexpected token: END_OBJECT",
 		"jdbc:sqlserver://db:1433;user=olga@shop",
 	} {

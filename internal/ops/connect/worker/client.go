@@ -54,6 +54,8 @@ type Error struct {
 	Message string
 	// IsUnsent means that no connection could be made.
 	IsUnsent bool
+	// NeedsLeader means that the worker would have had to forward a request that is not safe to forward.
+	NeedsLeader bool
 }
 
 func (e *Error) Error() string {
@@ -67,6 +69,9 @@ func (e *Error) Error() string {
 		return worker + " needs a valid user and password (401)"
 	case e.Status/100 == 3:
 		return fmt.Sprintf("%s redirects to another URL, which is never followed: configure that URL instead (%d)", worker, e.Status)
+	case e.NeedsLeader:
+		return worker + " is rebalancing, or is not the one that must make this change. Connect would mistake a name with one of ;/%{} " +
+			"for another if it forwarded the request, so give the URLs of all workers"
 	case e.isRebalancing():
 		return fmt.Sprintf("%s is rebalancing, so try again in a moment: %s", worker, e.Message)
 	}
@@ -108,9 +113,20 @@ func (c *Client) call(ctx context.Context, q request, result any) (err error) {
 	if i := slices.IndexFunc(q.path, func(element string) bool { return strings.Trim(element, ".") == "" }); i >= 0 {
 		return fmt.Errorf("%q %w", q.path[i], ErrInvalidName)
 	}
+	// A worker does not escape a name when it forwards a request to the leader. Deleting "a;b" would then delete "a".
+	isForwardable := !strings.ContainsAny(strings.Join(q.path, ""), ";/%{}")
+	if !isForwardable {
+		q.query = strings.TrimPrefix(q.query+"&forward=false", "&")
+	}
+
 	for _, base := range c.urls {
 		err = c.callAt(ctx, base, q, result)
-		if e, ok := errors.AsType[*Error](err); !ok || !e.IsUnsent {
+		e, ok := errors.AsType[*Error](err)
+		if !ok {
+			break
+		}
+		e.NeedsLeader = !isForwardable && e.isRebalancing()
+		if !e.IsUnsent && !e.NeedsLeader {
 			break
 		}
 	}

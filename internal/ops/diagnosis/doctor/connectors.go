@@ -16,7 +16,8 @@ const connectorsCheck = "connectors"
 func (d *doctor) checkConnectors(ctx context.Context, a *admin.Client) {
 	var report connectors.Report
 	err := d.withTimeout(ctx, func(ctx context.Context) (err error) {
-		report, err = connectors.List(ctx, a.Strict().Prompt(incomplete.ResponseLimit), connectors.Query{OmitsLag: true})
+		q := connectors.Query{Worker: d.ConnectWorker, NeedsStatusTopic: true, OmitsLag: true}
+		report, err = connectors.List(ctx, a.Strict().Prompt(incomplete.ResponseLimit), q)
 		return err
 	})
 	if !report.HasWorkerGroup { // If the groups could not be listed, the check of the applications says so.

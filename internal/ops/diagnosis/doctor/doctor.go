@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/ops/connect/worker"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/nodestatus"
 	"github.com/barnabas-log/barnabas/internal/security/exposure"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
@@ -27,6 +28,8 @@ type Options struct {
 	// RemoteStorageURL is the remote storage to test. The default is that of a broker on this machine.
 	RemoteStorageURL  string
 	OpenRemoteStorage func(url string) (objstore.Store, error)
+	// ConnectWorker may be nil. Its settings serve to recognize the secrets in the traces of connectors.
+	ConnectWorker *worker.Client
 	// Progress, if not nil, receives a description of each step.
 	Progress func(step string)
 }

@@ -38,8 +38,8 @@ type GroupReport struct {
 }
 
 // Group diagnoses a group, and sets the lag in time of its offsets. They must have been measured.
-func Group(ctx context.Context, a *admin.Client, g admin.Group, offsets []groups.Offset) GroupReport {
-	return examiner{a: a, sinks: new(Sinks)}.group(ctx, g, offsets)
+func Group(ctx context.Context, a *admin.Client, g admin.Group, offsets []groups.Offset, sinks *Sinks) GroupReport {
+	return examiner{a: a, sinks: sinks}.group(ctx, g, offsets)
 }
 
 func (e examiner) group(ctx context.Context, g admin.Group, offsets []groups.Offset) GroupReport {
@@ -90,8 +90,8 @@ func NamedGroup(ctx context.Context, a *admin.Client, name string, offsets []gro
 }
 
 // MissingGroup diagnoses a group that does not exist. Its offsets may have expired, or its topic may be misspelled. If the coordinator does not say, there are no notes.
-func MissingGroup(ctx context.Context, a *admin.Client, name string) GroupReport {
-	if failed := new(Sinks).notes(ctx, a, admin.Group{Group: name}); slices.ContainsFunc(failed, finding.Finding.IsFault) {
+func MissingGroup(ctx context.Context, a *admin.Client, name string, sinks *Sinks) GroupReport {
+	if failed := sinks.notes(ctx, a, admin.Group{Group: name}); slices.ContainsFunc(failed, finding.Finding.IsFault) {
 		return GroupReport{Notes: failed} // A sink that fails at its start never joins its group.
 	}
 	remembered, err := history(ctx, a, name)

@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/ops/connect/connectors"
 	"github.com/barnabas-log/barnabas/internal/ops/connect/status"
+	"github.com/barnabas-log/barnabas/internal/ops/connect/worker"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/finding"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 )
@@ -15,6 +16,9 @@ import (
 // Sinks reads the states of Kafka Connect's connectors at most once, when a group first looks like a sink's. The zero value is ready.
 // It is safe for concurrent use.
 type Sinks struct {
+	// Worker may be nil. Its settings only serve to recognize the secrets in a trace.
+	Worker *worker.Client
+
 	once   sync.Once
 	byName map[string][]connectors.Connector
 	err    error
@@ -40,10 +44,10 @@ func (s *Sinks) notes(ctx context.Context, a *admin.Client, g admin.Group) (note
 }
 
 func (s *Sinks) read(ctx context.Context, a *admin.Client) {
-	ctx, cancel := context.WithTimeout(ctx, incomplete.ResponseLimit)
+	ctx, cancel := context.WithTimeout(ctx, 2*incomplete.ResponseLimit) // The worker may use up one limit.
 	defer cancel()
 	var report connectors.Report
-	report, s.err = connectors.List(ctx, a, connectors.Query{OmitsLag: true})
+	report, s.err = connectors.List(ctx, a, connectors.Query{Worker: s.Worker, NeedsStatusTopic: true, OmitsLag: true})
 	s.byName = map[string][]connectors.Connector{}
 	for _, c := range report.Connectors {
 		s.byName[c.Name] = append(s.byName[c.Name], c)
