@@ -51,7 +51,10 @@ func collectConnectors(s sink, group string, connectors []status.Connector) {
 
 	named := 0
 	for _, x := range connectors {
-		failures := int64(x.CountTasks(status.Failed)) + boolToInt(x.State == status.Failed)
+		var failures int64
+		for _, instance := range x.Instances() { // A failure does not end because its worker has died.
+			failures += boolToInt(instance.State == status.Failed || instance.LastState == status.Failed)
+		}
 		if failures > 0 && named < maxFailedConnectors {
 			s.gauge("connect_failures", failures, group, escapeLabel(x.Name))
 			named++

@@ -97,12 +97,12 @@ func TestConnectorsWithoutSetUp(t *testing.T) {
 	n.page("olga", "/connectors").expect(t, 200, "No connectors were found").lacks(t, "SQLException")
 	c.run("olga", "connect", "list", "--status-topic", "cdc-state").expect(t, 1, "TOPIC_AUTHORIZATION_FAILED")
 
-	c.write(statusRecord("cdc-state", "task-sink-1", "RUNNING", liveWorker, ""), statusRecord("cdc-state", "task-source-0", "RUNNING", "worker-2:8083", ""))
+	c.write(statusRecord("cdc-state", "task-sink-1", "RUNNING", liveWorker, ""), statusRecord("cdc-state", "task-source-0", "FAILED", "worker-2:8083", ""))
 	c.nodes[2].stop()
 	c.nodes = c.nodes[:2]
 	c.run("admin", "connect", "list").expect(t, 0, "sink sink RUNNING 2/2 2 worker-1:8083 source - UNKNOWN ?/1")
-	want = []string{`connect_tasks{group="workers",state="running"} 2`, `connect_tasks{group="workers",state="unknown"} 1`}
-	eventually.True(t, testTimeout, "the failure has ended", func() bool { return slices.Equal(c.connectMetrics(), want) })
+	want = []string{`connect_failures{connector="source",group="workers"} 1`, want[2], `connect_tasks{group="workers",state="unknown"} 1`}
+	eventually.True(t, testTimeout, "only the failure of the lost worker is left", func() bool { return slices.Equal(c.connectMetrics(), want) })
 
 	leave()
 	c.run("admin", "connect", "list").expect(t, 0, "has no live workers").lacks(t, "RUNNING")
