@@ -174,7 +174,7 @@ func TestRetentionOfOneBrokerDeletesNothing(t *testing.T) {
 	})
 }
 
-// This follows "If you are locked out" in docs/operating/changes.md#guards.
+// This follows "If you are locked out" in docs/operating/changes.md.
 func TestLockoutRecovery(t *testing.T) {
 	slowtest.SkipIfShort(t)
 	open := []string{"authorizer.class.name=" + config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true"}

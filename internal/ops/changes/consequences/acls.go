@@ -14,7 +14,7 @@ import (
 )
 
 // WayBack tells an administrator who is locked out where to look.
-const WayBack = `see "If you are locked out" in docs/operating/changes.md#guards`
+const WayBack = `see "If you are locked out" in docs/operating/changes.md`
 
 // AddACLs creates ACLs.
 type AddACLs []admin.ACL
