@@ -206,11 +206,11 @@ func TestConnectCommandsChange(t *testing.T) {
 	if got := worker.takeChanges(); strings.Contains(got, "/connectors") {
 		t.Errorf("the worker got %s", got)
 	}
-	run("admin", "create --name a/b "+file).expect(t, 1, "has a slash")
-	run("admin", "create --name a;b "+file).expect(t, 0, "magic.word: (none) -> (hidden)")
+	run("admin", "create --name a;b "+file).expect(t, 1, "choose a name without")
+	run("admin", "create --name a?b "+file).expect(t, 0, "magic.word: (none) -> (hidden)")
 	run("admin", "restart sink --only-failed").expect(t, 0, "restarted connector sink")
 	run("olga", "pause sink").expect(t, 0, "missing from the cluster's history")
-	response{body: worker.takeChanges()}.expect(t, 0, `"name":"a;b"`).expect(t, 0, "restart?includeTasks=true&onlyFailed=true").expect(t, 0, "PUT /connectors/sink/pause")
+	response{body: worker.takeChanges()}.expect(t, 0, `"name":"a?b"`).expect(t, 0, "restart?includeTasks=true&onlyFailed=true").expect(t, 0, "PUT /connectors/sink/pause")
 
 	// A worker that forwarded this request to its leader would have it delete the connector "sink".
 	worker.set(func() {

@@ -122,8 +122,8 @@ func (m *Manager) Create(ctx context.Context, settings secrets.Settings) (*Chang
 	if name == "" {
 		return nil, reject("the settings lack the connector's %q", NameSetting)
 	}
-	if strings.Contains(name, "/") {
-		return nil, reject("the name %s has a slash: Connect would create the connector, but reject every request for it", phrase.Printable(name))
+	if strings.ContainsAny(name, worker.Unforwardable) {
+		return nil, reject("choose a name without any of %s, because Connect's workers would mistake %s for another", worker.Unforwardable, phrase.Printable(name))
 	}
 	settings = maps.Clone(settings)
 	settings[NameSetting] = &name

@@ -42,6 +42,10 @@ func Open(s *clientconfig.Settings) (*Client, error) {
 	return &Client{urls, &http.Client{Transport: transport, CheckRedirect: refuseRedirect}}, nil
 }
 
+// Unforwardable has the characters that a worker does not escape when it forwards a request to another. Deleting the connector "a;b"
+// would then delete "a".
+const Unforwardable = ";/%{}"
+
 // ErrInvalidName is the error for a name of which no URL can be made.
 var ErrInvalidName = errors.New("cannot be a name in Connect's REST API")
 
@@ -70,8 +74,8 @@ func (e *Error) Error() string {
 	case e.Status/100 == 3:
 		return fmt.Sprintf("%s redirects to another URL, which is never followed: configure that URL instead (%d)", worker, e.Status)
 	case e.NeedsLeader:
-		return worker + " is rebalancing, or is not the one that must make this change. Connect would mistake a name with one of ;/%{} " +
-			"for another if it forwarded the request, so give the URLs of all workers"
+		return worker + " is rebalancing, or is not the one that must make this change. Connect would mistake a name with one of " +
+			Unforwardable + " for another if it forwarded the request, so give the URLs of all workers"
 	case e.isRebalancing():
 		return fmt.Sprintf("%s is rebalancing, so try again in a moment: %s", worker, e.Message)
 	}
@@ -113,8 +117,7 @@ func (c *Client) call(ctx context.Context, q request, result any) (err error) {
 	if i := slices.IndexFunc(q.path, func(element string) bool { return strings.Trim(element, ".") == "" }); i >= 0 {
 		return fmt.Errorf("%q %w", q.path[i], ErrInvalidName)
 	}
-	// A worker does not escape a name when it forwards a request to the leader. Deleting "a;b" would then delete "a".
-	isForwardable := !strings.ContainsAny(strings.Join(q.path, ""), ";/%{}")
+	isForwardable := !strings.ContainsAny(strings.Join(q.path, ""), Unforwardable)
 	if !isForwardable {
 		q.query = strings.TrimPrefix(q.query+"&forward=false", "&")
 	}
