@@ -1,6 +1,7 @@
 package avroschema
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/schema/jsonscan"
 	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
 )
 
@@ -36,9 +38,7 @@ func ConnectTimeOf(name string, bits int) *ConnectTime {
 		earliestMillis, latestMillis = -9223372036832400000, 9223372036825200000
 	)
 	switch fmt.Sprint(name, " ", bits) {
-	case "org.apache.kafka.connect.data.Date 32":
-		return &ConnectTime{logical: logical{"date", meansInstant, day}}
-	case "io.debezium.time.Date 32":
+	case "org.apache.kafka.connect.data.Date 32", "io.debezium.time.Date 32":
 		return &ConnectTime{logical{"date", meansInstant, day}, earliestDay, latestDay}
 	case "org.apache.kafka.connect.data.Time 32", "io.debezium.time.Time 32":
 		return &ConnectTime{logical: logical{"time-millis", meansTimeOfDay, time.Millisecond}}
@@ -47,7 +47,7 @@ func ConnectTimeOf(name string, bits int) *ConnectTime {
 	case "io.debezium.time.NanoTime 64":
 		return &ConnectTime{logical: logical{"time-nanos", meansTimeOfDay, time.Nanosecond}}
 	case "org.apache.kafka.connect.data.Timestamp 64":
-		return &ConnectTime{logical: logical{"timestamp-millis", meansInstant, time.Millisecond}}
+		return &ConnectTime{logical{"timestamp-millis", meansInstant, time.Millisecond}, earliestMillis, latestMillis}
 	case "io.debezium.time.Timestamp 64":
 		return &ConnectTime{logical{"local-timestamp-millis", meansInstant, time.Millisecond}, earliestMillis, latestMillis}
 	case "io.debezium.time.MicroTimestamp 64":
@@ -76,6 +76,10 @@ func (m TimeMark) UnixMilli() (millis int64, ok bool) {
 }
 
 func (t *ConnectTime) isInfinite(n int64) bool { return n != 0 && (n == t.earliest || n == t.latest) }
+
+func isInfinityText(v jsonscan.Value) bool {
+	return v.Kind() == jsonscan.String && string(bytes.TrimPrefix(v.Text(), []byte("-"))) == "infinity"
+}
 
 // Append appends a value as JSON, and adds its mark. A value that is out of the type's range stays a number, and gets no mark.
 func (t *ConnectTime) Append(dst []byte, marks []TimeMark, n int64) ([]byte, []TimeMark) {
@@ -155,6 +159,8 @@ type connectType struct {
 	time              *ConnectTime
 	decimal           *FixedDecimal
 	isVariableDecimal bool
+	// infinities is for a time that has Avro's own logical type too, which lacks those two values.
+	infinities *ConnectTime
 }
 
 // connectTypeOf leaves a type to Avro's own logical type, if it has one.
@@ -164,6 +170,10 @@ func connectTypeOf(s *Schema) connectType {
 		name = *given
 	}
 	switch {
+	case logicalOf(s).name == "date":
+		return connectType{infinities: ConnectTimeOf(name, 32)}
+	case logicalOf(s).meaning == meansInstant:
+		return connectType{infinities: ConnectTimeOf(name, 64)}
 	case logicalOf(s).name != "":
 	case s.kind == "int":
 		return connectType{time: ConnectTimeOf(name, 32)}

@@ -98,6 +98,12 @@ func (e *encoder) value(n *node, v jsonscan.Value) error {
 	switch {
 	case n.kind == "union":
 		return e.union(n, v)
+	case e.TakesLogicalText && n.connect.infinities != nil && isInfinityText(v):
+		stored, err := n.connect.infinities.Parse(string(v.Text()))
+		if err != nil {
+			return err
+		}
+		return e.integer(n, stored)
 	case e.TakesLogicalText && n.logical.name != "":
 		return e.logical(n, v)
 	case e.TakesLogicalText && n.connect != connectType{}:

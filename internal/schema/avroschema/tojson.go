@@ -124,6 +124,10 @@ func (w *writer) integer(n *node, value int64) {
 		w.out, w.times = n.connect.time.Append(w.out, w.times, value)
 		return
 	}
+	if t := n.connect.infinities; w.isReadable && t != nil && t.isInfinite(value) {
+		w.out, w.times = t.Append(w.out, w.times, value)
+		return
+	}
 	if w.isReadable && n.logical.hasText(value) {
 		w.out = append(n.logical.appendTime(append(w.out, '"'), value), '"')
 		return

@@ -76,7 +76,7 @@ func NewTranscoder(s *Schema) *Transcoder {
 			Schema: t, typeName: []byte(t.TypeName()), logical: logicalOf(t), decimal: t.readableDecimal(), isUUID: t.isBinaryUUID(),
 			connect: connectTypeOf(t),
 		}
-		hasConnectTimes = hasConnectTimes || nodes[t].connect.time != nil
+		hasConnectTimes = hasConnectTimes || nodes[t].connect.time != nil || nodes[t].connect.infinities != nil
 	}
 	defaults := &meter{left: maxDefaultsBytes, infersNull: true}
 	for _, t := range types {

@@ -1,6 +1,7 @@
 package recordview
 
 import (
+	"encoding/binary"
 	"strings"
 	"testing"
 
@@ -27,6 +28,9 @@ func TestEditedEnvelopeHasItsTypes(t *testing.T) {
 	if shown != amountEnvelope("21.25") || edited != amountEnvelope(`"AQ=="`) || err != nil {
 		t.Errorf("it is shown as %s, and edited to %s, %v", shown, edited, err)
 	}
+	if _, edited, err := edit(viewOf("", ""), amountEnvelope("21.25"), serde.Readable, amountEnvelope("3.5")); edited != amountEnvelope("3.50") {
+		t.Errorf("a decimal that was a number is edited to %s, %v", edited, err)
+	}
 	for _, typed := range []string{amountEnvelope("0.001"), `{"payload":1}`} {
 		if _, edited, err := edit(viewOf("", ""), amountEnvelope(`"CE0="`), serde.Readable, typed); err == nil {
 			t.Errorf("%s is written as %s", typed, edited)
@@ -45,6 +49,14 @@ func TestConnectTypesInAvro(t *testing.T) {
 		{date, "\x02", `1`, `"1970-01-02"`},
 		{`["null",{"type":"long","connect.name":"io.debezium.time.MicroTimestamp"}]`, "\x02\x02", `{"long":1}`, `"1970-01-01T00:00:00.000001"`},
 		{`{"type":"long","connect.name":"io.debezium.time.Timestamp","logicalType":"timestamp-millis"}`, "\x00", `0`, `"1970-01-01T00:00:00Z"`},
+		{
+			`{"type":"long","connect.name":"org.apache.kafka.connect.data.Timestamp","logicalType":"timestamp-millis"}`,
+			string(binary.AppendVarint(nil, 9223372036825200000)), `9223372036825200000`, `"infinity"`,
+		},
+		{
+			`{"type":"int","connect.name":"org.apache.kafka.connect.data.Date","logicalType":"date"}`,
+			string(binary.AppendVarint(nil, -2147472691)), `-2147472691`, `"-infinity"`,
+		},
 		{`["null",` + fixed + `]`, "\x02\x022", `{"bytes":"2"}`, `0.50`},
 		{variable, "\x04\x022", `{"scale":2,"value":"2"}`, `0.50`},
 		{`["int",` + variable + `]`, "\x02\x04\x022", `{"io.debezium.data.VariableScaleDecimal":{"scale":2,"value":"2"}}`, `{"io.debezium.data.VariableScaleDecimal":0.50}`},
