@@ -54,6 +54,9 @@ func (n *node) fieldType() (set fieldtype.Set) {
 	for _, branch := range n.alternatives {
 		set |= branch.fieldType()
 	}
+	if n.isChoice() {
+		set |= fieldtype.Branch
+	}
 	return set
 }
 

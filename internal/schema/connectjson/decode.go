@@ -14,6 +14,8 @@ type decoder struct {
 	times []avroschema.TimeMark
 	// hasNumericDecimal says that a decimal is stored as a number, as with decimal.format=NUMERIC.
 	hasNumericDecimal bool
+	// wasReadable is as in [Envelope].
+	wasReadable bool
 }
 
 // value copies what has no logical type, or does not fit it. s is nil for a member that the schema lacks.
@@ -26,6 +28,13 @@ func (d *decoder) value(s *schema, v jsonscan.Value) {
 // convert reports whether it has written the value.
 func (d *decoder) convert(s *schema, v jsonscan.Value) bool {
 	switch kind := v.Kind(); {
+	case s.time != nil && kind == jsonscan.String:
+		_, err := s.time.Parse(string(v.Text()))
+		d.wasReadable = d.wasReadable || err == nil
+		return false
+	case s.isVariableDecimal && kind == jsonscan.Number:
+		d.wasReadable = true
+		return false
 	case s.time != nil:
 		n, ok := integerOf(v, s.bits())
 		if ok {

@@ -1,6 +1,7 @@
 package connectjson
 
 import (
+	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -46,6 +47,12 @@ func (c *Codec) Encode(text, original []byte) ([]byte, error) {
 		return nil, fmt.Errorf("payload%s: %w", strings.Join(e.failedAt, ""), err)
 	}
 	return append(e.out, '}'), nil
+}
+
+// Restores reports whether a readable envelope alone gives the stored bytes. It does not if those have decimals as numbers, for example.
+func (c *Codec) Restores(text, stored []byte) bool {
+	again, err := c.Encode(text, nil)
+	return err == nil && bytes.Equal(again, stored)
 }
 
 // encoder writes the stored form of a payload.

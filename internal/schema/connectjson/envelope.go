@@ -46,6 +46,8 @@ type Envelope struct {
 	Text, Schema, Payload []byte
 	// Times has positions in Payload, in their order.
 	Times []avroschema.TimeMark
+	// WasReadable says that the decoded bytes had a value that only the readable form has, and that Connect would misread.
+	WasReadable bool
 
 	schema            *schema
 	hasNumericDecimal bool
@@ -179,7 +181,7 @@ func newEnvelope(s *schema, schemaText []byte, payload jsonscan.Value) *Envelope
 	text = append(d.out, '}')
 	return &Envelope{
 		Text: text, Schema: text[len(beforeSchema):][:len(schemaText)], Payload: text[start : len(text)-1], Times: d.times,
-		schema: s, hasNumericDecimal: d.hasNumericDecimal,
+		WasReadable: d.wasReadable, schema: s, hasNumericDecimal: d.hasNumericDecimal,
 	}
 }
 

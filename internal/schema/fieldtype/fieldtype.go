@@ -26,6 +26,8 @@ const (
 	Base64
 	Object
 	List
+	// Branch is an object whose only member names a branch of an Avro union, and has its value.
+	Branch
 )
 
 // Untyped is the set of a field about which nothing is known.

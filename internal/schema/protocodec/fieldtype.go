@@ -61,7 +61,7 @@ func messageType(d protoreflect.MessageDescriptor) fieldtype.Set {
 	case dateForm, timeOfDayForm, durationForm, fieldMaskForm:
 		return fieldtype.Symbol
 	case valueForm:
-		return fieldtype.Untyped
+		return fieldtype.Untyped | fieldtype.Boolean | fieldtype.Fraction | fieldtype.Object | fieldtype.List
 	case wrapperForm:
 		return typeOfField(d.Fields().Get(0))
 	}

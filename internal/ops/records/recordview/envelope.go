@@ -66,7 +66,7 @@ func (v *View) describeEnvelope(s Shown) Part {
 		return Part{Data: s.Stored}
 	}
 	part := Part{Data: s.Text, IsJSON: true, Encoding: Connect}
-	if again, err := v.envelopes.Encode(s.Text, nil); err != nil || !bytes.Equal(again, s.Stored) {
+	if !v.envelopes.Restores(s.Text, s.Stored) {
 		part.Stored = s.Stored
 	}
 	return part
@@ -91,4 +91,10 @@ func (v *View) StoredText(text []byte) ([]byte, error) {
 		return text, nil
 	}
 	return stored, err
+}
+
+// IsReadableEnvelope reports whether text is an envelope that Connect would misread, because it is in the readable form.
+func (v *View) IsReadableEnvelope(text []byte) bool {
+	e := v.envelopes.Decode(text)
+	return e != nil && e.WasReadable
 }

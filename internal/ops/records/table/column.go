@@ -43,13 +43,22 @@ type Column struct {
 	header string
 	// selected is set by a [Writer], unless the path leads through an array.
 	selected *selection
+	// otherNames lead to the field if the path does not. An import makes either a nested field of a name with dots, or a single one.
+	otherNames []string
+	// other is the selection for otherNames.
+	other *selection
 }
 
-func (c *Column) find(root jsonscan.Value) jsonscan.Value {
+func (c *Column) find(root jsonscan.Value) (value jsonscan.Value) {
 	if c.selected != nil {
-		return c.selected.value
+		value = c.selected.value
+	} else {
+		value = c.path.Find(root)
 	}
-	return c.path.Find(root)
+	if c.other != nil && value.Kind() == jsonscan.Absent {
+		return c.other.value
+	}
+	return value
 }
 
 // partsOfRecord returns the columns that are no fields. A filter has the same names for them.
@@ -111,7 +120,15 @@ func ParseColumn(text string) (Column, error) {
 	if err != nil {
 		return Column{}, err
 	}
-	return FieldColumn(path), nil
+	c := FieldColumn(path)
+	switch {
+	case text[0] == '.':
+	case !slices.Equal(path.Names(), []string{text}):
+		c.otherNames = []string{text}
+	case strings.Contains(text, "."):
+		c.otherNames = strings.Split(text, ".")
+	}
+	return c, nil
 }
 
 // parseField reads a path, or the name of a field of the value, which is then either a path within the value or any other text.

@@ -34,8 +34,11 @@ var (
 
 // appendValue appends the JSON of a cell that is not null. The schema's codec then checks what is left, such as ranges and dates.
 func (r *Reader) appendValue(dst []byte, c cell, types fieldtype.Set) ([]byte, error) {
+	if types.Has(fieldtype.Branch) && r.isBranch(c.text) {
+		return r.document.AppendCompact(dst), nil
+	}
 	if types.Has(fieldtype.Text) {
-		return r.appendTextOrOther(dst, c, types), nil
+		return r.appendTextOrOther(dst, c, types)
 	}
 	switch text := bytes.TrimSpace(c.text); {
 	case types.Has(numbers) && r.isPlainNumber(text, types):
@@ -50,7 +53,7 @@ func (r *Reader) appendValue(dst []byte, c cell, types fieldtype.Set) ([]byte, e
 	case types.Has(fieldtype.Timestamp):
 		return appendTimestamp(dst, string(text))
 	case types.Has(binary):
-		return appendBinary(dst, c.text, types), nil
+		return r.appendBinary(dst, c, types)
 	case types.Has(fieldtype.Symbol), types.Has(fieldtype.NonFinite) && isNonFinite(text):
 		return jsonscan.Minimal.AppendString(dst, text), nil
 	case types.Has(numbers):
@@ -63,14 +66,28 @@ func (r *Reader) appendValue(dst []byte, c cell, types fieldtype.Set) ([]byte, e
 	return nil, errors.New("the field can only be null")
 }
 
+// isBranch reports whether a cell is an object with one member, which r.document then holds. The codec checks the member's name.
+func (r *Reader) isBranch(text []byte) bool {
+	if !bytes.HasPrefix(text, []byte("{")) {
+		return false
+	}
+	object, err := r.document.Parse(text)
+	return err == nil && object.Len() == 1
+}
+
 // appendTextOrOther is for a field that takes text. If it takes other types too, the quotes decide, as [Writer] sets them.
-func (r *Reader) appendTextOrOther(dst []byte, c cell, types fieldtype.Set) []byte {
+func (r *Reader) appendTextOrOther(dst []byte, c cell, types fieldtype.Set) ([]byte, error) {
+	mayBeObject := types.Has(fieldtype.Object) && bytes.HasPrefix(c.text, []byte("{"))
+	mayBeList := types.Has(fieldtype.List) && bytes.HasPrefix(c.text, []byte("["))
+	if (mayBeObject || mayBeList) && r.document.Check(c.text) == nil { // Both readings need quotes.
+		return nil, errors.New("the field takes it both as JSON and as text: give the column the type json or text")
+	}
 	isNumber := types.Has(numbers) && r.isPlainNumber(c.text, types)
 	isBoolean := types.Has(fieldtype.Boolean) && (string(c.text) == "true" || string(c.text) == "false")
 	if !c.isQuoted && (isNumber || isBoolean) {
-		return append(dst, c.text...)
+		return append(dst, c.text...), nil
 	}
-	return jsonscan.Minimal.AppendString(dst, c.text)
+	return jsonscan.Minimal.AppendString(dst, c.text), nil
 }
 
 // isPlainNumber reports whether a cell is a number as JSON spells it, and can mean nothing else.
@@ -150,14 +167,17 @@ func appendTimestamp(dst []byte, text string) ([]byte, error) {
 }
 
 // appendBinary also takes PostgreSQL's text for bytea, such as \x00ff.
-func appendBinary(dst, text []byte, types fieldtype.Set) []byte {
-	digits, isHex := bytes.CutPrefix(text, []byte(`\x`))
+func (r *Reader) appendBinary(dst []byte, c cell, types fieldtype.Set) ([]byte, error) {
+	digits, isHex := bytes.CutPrefix(c.text, []byte(`\x`))
 	data, err := hex.AppendDecode(nil, digits)
 	switch {
 	case !isHex || err != nil:
-		return jsonscan.Minimal.AppendString(dst, text)
-	case types.Has(fieldtype.Latin1):
-		return jsonscan.Minimal.AppendLatin1(dst, data)
+		return jsonscan.Minimal.AppendString(dst, c.text), nil
+	case !types.Has(fieldtype.Latin1):
+		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), data), '"'), nil
+	case c.isQuoted && r.hasQuotedHeader:
+		return nil, errors.New("it may be bytes in hexadecimal, or an export of these very characters: " +
+			"remove its quotes for the former, or give the column the type text for the latter")
 	}
-	return append(base64.StdEncoding.AppendEncode(append(dst, '"'), data), '"')
+	return jsonscan.Minimal.AppendLatin1(dst, data), nil
 }

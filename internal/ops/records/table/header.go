@@ -50,6 +50,7 @@ func (r *Reader) readHeader() error {
 	}
 	s.splitAt(r.separator)
 	s.skipsPadding = len(s.cells) > 1 && !slices.ContainsFunc(s.cells[1:], func(c cell) bool { return !c.isPadded })
+	r.hasQuotedHeader = !slices.ContainsFunc(s.cells, func(c cell) bool { return !c.isQuoted })
 	s.allowSimpleRows()
 	return r.readNames()
 }

@@ -25,6 +25,8 @@ type Reader struct {
 	separator byte
 	// isSeparatorAssumed says that the header has one name, and so shows no separator.
 	isSeparatorAssumed bool
+	// hasQuotedHeader says that all names are in quotes, as [Writer] has them. PostgreSQL quotes only those that need it.
+	hasQuotedHeader bool
 	// names is nil until the header has been read. A column without a name must be empty.
 	names []string
 	// key is nil for records without a key. value is nil for an export of whole records.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
+	"github.com/barnabas-log/barnabas/internal/schema/connectjson"
 	"github.com/barnabas-log/barnabas/internal/schema/jsonscan"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -36,6 +37,8 @@ type Writer struct {
 	isFound []bool
 	hasRows bool
 	sides   [2]shownSide
+	// envelopes tells whether an import would restore an envelope from its readable form.
+	envelopes connectjson.Codec
 	// row and scratch are reused for each record.
 	row, scratch []byte
 	// second is the timestamp of the last row in Unix seconds, and secondText its text, which most rows share.
@@ -68,6 +71,9 @@ func NewWriter(out io.Writer, columns []Column, show Show) (*Writer, error) {
 		s := &w.sides[c.side]
 		if names := c.path.Names(); c.content == fieldContent && names != nil {
 			w.columns[i].selected = s.root.add(names)
+		}
+		if c.otherNames != nil {
+			w.columns[i].other = s.root.add(c.otherNames)
 		}
 		s.needsFields = s.needsFields || c.content == fieldContent
 		s.isNeeded = s.isNeeded || s.needsFields || c.content == shownContent || c.content == exactContent
@@ -144,7 +150,7 @@ func (w *Writer) decode(r *cluster.Record, side recordview.Side) (err error) {
 
 func (s *shownSide) parse(r *cluster.Record, side recordview.Side) (err error) {
 	s.root.value = jsonscan.Value{}
-	if s.Err != nil || s.Text == nil {
+	if s.Err != nil || len(s.Text) == 0 {
 		return s.Err
 	}
 	if s.root.value, err = s.document.Parse(s.Text); err == nil {
@@ -153,10 +159,12 @@ func (s *shownSide) parse(r *cluster.Record, side recordview.Side) (err error) {
 	if s.Encoding == recordview.None && recordview.PayloadOf(r, side).HasSchema() {
 		return errNotDecoded
 	}
-	if side == recordview.Value { // As in a filter, a value in MessagePack or URL encoding has fields, and other text has none.
-		s.root.value, _ = s.document.Parse(s.Guessed().Text)
+	if side == recordview.Value { // As in a filter, a value in MessagePack or URL encoding has fields.
+		if s.root.value, err = s.document.Parse(s.Guessed().Text); err == nil {
+			return nil
+		}
 	}
-	return nil
+	return fmt.Errorf(`it is not JSON: to leave out such records, use the filter '.%s | type == "object"'`, side)
 }
 
 // appendCell reports whether the record has what the column asks for.
@@ -222,7 +230,11 @@ func (w *Writer) appendJSON(v jsonscan.Value) {
 	case jsonscan.String:
 		w.appendText(v.Text())
 	case jsonscan.Object, jsonscan.Array:
-		w.appendBytes(v.Raw())
+		if utf8.Valid(v.Raw()) { // JSON may have control characters such as DEL, which do not make it binary data.
+			w.appendText(v.Raw())
+		} else {
+			w.appendBytes(v.Raw())
+		}
 	default:
 		w.row = append(w.row, v.Raw()...)
 	}
@@ -260,6 +272,9 @@ const (
 
 // appendExact returns the encoding of the cell.
 func (w *Writer) appendExact(s recordview.Shown) recordview.Encoding {
+	if s.Envelope != nil && !w.envelopes.Restores(s.Text, s.Stored) {
+		s = recordview.Shown{Text: s.Stored, Stored: s.Stored}
+	}
 	switch {
 	case s.Text == nil:
 		return nullEncoding

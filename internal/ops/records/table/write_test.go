@@ -83,11 +83,56 @@ func TestColumnsOfARecord(t *testing.T) {
 
 func TestFieldsMayComeInAnyOrder(t *testing.T) {
 	var records []cluster.Record
-	for _, value := range []string{`{"a":{"b":1},"c":2}`, `{"c":3,"a":{"x":0,"b":4}}`, `{"a":{"b":5},"a":6}`, `text`, `{"x":0,"c":7}`} {
+	for _, value := range []string{`{"a":{"b":1},"c":2}`, `{"c":3,"a":{"x":0,"b":4}}`, `{"a":{"b":5},"a":6}`, `"text"`, `{"x":0,"c":7}`} {
 		records = append(records, cluster.Record{Value: []byte(value)})
 	}
 	if got, err := export(columnsOf("a.b", "c"), false, records...); got != "\"a.b\",\"c\"\r\n1,2\r\n4,3\r\n,\r\n,\r\n,7\r\n" || err != nil {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestARecordThatIsNotJSONFailsTheExportOfFields(t *testing.T) {
+	for _, text := range []string{`{"a":1,"b":`, `not json`, "\xff\xfe\xc1"} {
+		_, valueErr := export(columnsOf("a"), false, cluster.Record{Value: []byte(text)})
+		_, keyErr := export(columnsOf(".key.a"), false, cluster.Record{Key: []byte(text)})
+		if !errors.As(valueErr, new(table.UnknownFieldsError)) || !errors.As(keyErr, new(table.UnknownFieldsError)) {
+			t.Errorf("%q gives %v as a value, and %v as a key", text, valueErr, keyErr)
+		}
+	}
+	got, err := export(columnsOf("a"), false, cluster.Record{}, cluster.Record{Value: []byte{}}, cluster.Record{Value: []byte("\x81\xa1a\x01")})
+	if got != "\"a\"\r\n\r\n\r\n1\r\n" || err != nil {
+		t.Errorf("a tombstone, an empty value and MessagePack give %q, %v", got, err)
+	}
+}
+
+func TestAColumnHasTheNameWithWhichItWasImported(t *testing.T) {
+	const file = `"a.b","c[0]","d.e f"` + "\r\n" + `"x","y","z"` + "\r\n"
+	records, _, err := importAll(strings.NewReader(file), table.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range append(records, cluster.Record{Value: []byte(`{"a":{"b":"x"},"c":["y"],"d":{"e f":"z"}}`)}) {
+		if got, err := export(columnsOf("a.b", "c[0]", "d.e f"), false, r); got != file || err != nil {
+			t.Errorf("%s gives %q, %v", r.Value, got, err)
+		}
+	}
+	if got, _ := export(columnsOf(".value.a.b"), false, records...); got != "\"a.b\"\r\n\r\n" {
+		t.Errorf("a full path finds another field: %q", got)
+	}
+}
+
+func TestEnvelopesOfWholeRecordsComeBackExactly(t *testing.T) {
+	const head = `{"schema":{"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}},"payload":`
+	for _, payload := range []string{`"CE0="`, `21.25`, `"AAhN"`, ` "CE0="`, `true`, "\"\xff\""} {
+		stored := []byte(head + payload + "}")
+		file, err := export(table.WholeRecord(), false, cluster.Record{Key: stored, Value: stored})
+		got, _, importErr := importAll(strings.NewReader(file), table.Options{})
+		if err != nil || importErr != nil || !bytes.Equal(got[0].Key, stored) || !bytes.Equal(got[0].Value, stored) {
+			t.Errorf("%q comes back from %q as %v, %v, %v", payload, file, got, err, importErr)
+		}
+		if payload == `"CE0="` && !strings.Contains(file, "21.25") {
+			t.Errorf("the table lacks the amount: %s", file)
+		}
 	}
 }
 
