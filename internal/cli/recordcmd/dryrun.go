@@ -25,9 +25,12 @@ func (in *input) check(ctx context.Context, m *cluster.Map, survey *recordfile.S
 	if err != nil {
 		return nil, err
 	}
-	check := new(transfer.Check)
+	if in.flags.dryRun && !transfer.MayWrite(ctx, m, in.records.Topic) {
+		return nil, fmt.Errorf("you may not write to %s: %w", in.records.Topic, wire.TopicAuthorizationFailed)
+	}
+	var check *transfer.Check
 	if len(t.Partitions) == 0 {
-		m = nil
+		check, m = transfer.NewCheckOfDefaults(ctx, m, codec), nil
 	} else {
 		check = transfer.NewCheck(ctx, m, in.records.Topic, codec)
 	}

@@ -94,5 +94,7 @@ func TestKeysArePlacedWithoutTheRightToReadTheTarget(t *testing.T) {
 	s.writeKeys("wider", 5, 20, librdkafkaPartitionOf)
 	s.run(s.run("", "consume", "invoices", "-e", "--json").out, "produce", "wider", "--format", "json")
 	s.run("", "copy", "invoices", "wider")
+	s.wantOutput("would write 1 record to wider\n", "a", "produce", "wider", "--dry-run")
+	s.wantFailure("you may not write to invoices", "a", "produce", "invoices", "--dry-run")
 	s.wantPlaced("wider", 5, 60, librdkafkaPartitionOf)
 }

@@ -118,3 +118,24 @@ func TestTablesHaveTheValuesOfConnectsTypes(t *testing.T) {
 	s.wantOutput("\"day\",\"at\"\r\n\"2026-03-01\",\"2026-03-01T14:30:00.5\"\r\n", "",
 		"consume", "rows", "-e", "--format", "csv", "--columns", "day,at", "--value-schema", schema)
 }
+
+func TestAReadableEnvelopeIsNotWrittenAsItIs(t *testing.T) {
+	t.Parallel()
+	const head = `{"schema":{"type":"int32","name":"io.debezium.time.Date"},"payload":`
+	const stored, readable = head + "-1}\n", head + `"1969-12-31"}` + "\n"
+	s := startSiteWithRegistry(t)
+	s.wantFailure("add --readable", readable, "produce", "t")
+	s.wantFailure("add --readable", readable, "produce", "t", "--registry", "none")
+	s.run(stored, "produce", "t")
+	s.run(readable, "produce", "t", "--readable")
+	s.run(readable, "produce", "t", "--encoding", "text")
+	s.wantOutput(stored+stored+readable, "", "consume", "t", "-e")
+}
+
+func TestATableIsCheckedAgainstTheLimitOfANewTopic(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "message.max.bytes=1000")
+	file := "id\n1\n" + strings.Repeat("x", 1000) + "\n"
+	s.wantFailure("line 3: the record is larger", file, "produce", "t", "--format", "csv", "--dry-run")
+	s.wantFailure("0 records written before the error: line 3: the record is larger", file, "produce", "t", "--format", "csv")
+}

@@ -33,6 +33,7 @@ type encoder func(text []byte) ([]byte, error)
 type view struct {
 	recordview.View
 	plans plans
+	given *viewFlags
 	ctx   context.Context
 	flags *connect.Flags
 	// notes gets each of the texts in noted once.
@@ -51,7 +52,7 @@ func newView(ctx context.Context, f *connect.Flags, given *viewFlags, resolve fu
 	if err != nil {
 		return nil, err
 	}
-	v := &view{plans: p, ctx: ctx, flags: f, notes: notes, noted: map[string]bool{}}
+	v := &view{plans: p, given: given, ctx: ctx, flags: f, notes: notes, noted: map[string]bool{}}
 	v.Registry, v.Judge.Topics = registryOf(ctx, f, m, notes), transfer.Topics(m)
 	v.Keys, v.Values, v.Input = p.keys, p.values, serde.Form(given.readable)
 	return v, nil
@@ -171,7 +172,7 @@ func (s *view) newEncoder(topic string, side recordview.Side) (encoder, error) {
 		return nil, err
 	case registryclient.IsAbsent(err) && side == recordview.Value:
 		return func(text []byte) ([]byte, error) {
-			data, err := s.StoredText(text)
+			data, err := s.storedText(text, side)
 			return data, cmp.Or(err, s.CheckPlainValue(s.ctx, topic, text))
 		}, nil
 	case lacksRegistry, registryclient.IsAbsent(err):
@@ -187,10 +188,23 @@ func (s *view) encoderFor(e recordview.Encoding, side recordview.Side) encoder {
 			return nil, fmt.Errorf("the %s is not valid for %s %s: %w", side, side.EncodingFlag(), e, err)
 		}
 		if e == recordview.Text || e == recordview.JSON {
-			return s.StoredText(data)
+			return s.storedText(data, side)
 		}
 		return data, nil
 	}
+}
+
+// storedText rejects an envelope that Connect would misread, unless the user has said how to write it.
+func (s *view) storedText(text []byte, side recordview.Side) ([]byte, error) {
+	chosen := s.given.values.encoding
+	if side == recordview.Key {
+		chosen = s.given.keys.encoding
+	}
+	if chosen == recordview.None && !s.given.readable && s.IsReadableEnvelope(text) {
+		return nil, fmt.Errorf("the %s is an envelope as consume --readable prints it, which Kafka Connect would misread: "+
+			"add --readable to write it in the types of its schema, or %s text to keep it as it is", side, side.EncodingFlag())
+	}
+	return s.StoredText(text)
 }
 
 // keyEncoder wraps encode to also accept a string without quotes, as in -k Olga.

@@ -118,7 +118,7 @@ func (c *Copy) Run(ctx context.Context) (CopyResult, error) {
 // count is the dry run.
 func (r *copyRun) count(ctx context.Context, name string) (result CopyResult, err error) {
 	earlier, err := glanceAtProgress(ctx, r.Target.Cluster, r.progressTopic(), name)
-	if isDenied(err) || !mayStoreProgress(ctx, r.Target.Cluster, r.progressTopic()) {
+	if isDenied(err) || !MayWrite(ctx, r.Target.Cluster, r.progressTopic()) {
 		earlier = nil
 		r.note("if this copy is interrupted or repeated, it starts over: %v without CREATE, READ and WRITE on the topic %s", errNoProgress, r.progressTopic())
 	}

@@ -111,8 +111,8 @@ func glanceAtProgress(ctx context.Context, m *cluster.Map, topic, job string) (p
 	return found, err
 }
 
-// mayStoreProgress is for previews. It is false only if the cluster says that a right is missing.
-func mayStoreProgress(ctx context.Context, m *cluster.Map, topic string) bool {
+// MayWrite is for previews. It is false only if the cluster says that the caller lacks a right to create or write a topic.
+func MayWrite(ctx context.Context, m *cluster.Map, topic string) bool {
 	_, _, err := describeTopic(ctx, admin.New(m), topic)
 	if errors.Is(err, wire.UnknownTopicOrPartition) {
 		err = admin.New(m).CheckTopics(ctx, admin.NewTopic{Name: topic, Partitions: 1})

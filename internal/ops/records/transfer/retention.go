@@ -16,7 +16,11 @@ import (
 
 // topicSettings returns the settings that have a value, or none if the caller may not read them.
 func topicSettings(ctx context.Context, a *admin.Client, topic string) map[string]admin.Setting {
-	resource, found := admin.Resource{Kind: admin.TopicResource, Name: topic}, map[string]admin.Setting{}
+	return settingsOf(ctx, a, admin.Resource{Kind: admin.TopicResource, Name: topic})
+}
+
+func settingsOf(ctx context.Context, a *admin.Client, resource admin.Resource) map[string]admin.Setting {
+	found := map[string]admin.Setting{}
 	all, _ := a.Once().DescribeConfigs(ctx, []admin.Resource{resource})
 	for _, s := range all[resource] {
 		if s.Value != nil {
