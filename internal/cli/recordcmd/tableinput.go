@@ -31,6 +31,7 @@ func (f *produceFlags) addTableFlags(cmd *cobra.Command) {
 		Separator:   "name the separator with --separator",
 		DecimalMark: "add --decimal-mark comma or --decimal-mark point",
 		Null:        "name the text for null with --null",
+		Apostrophe:  "add --no-formula-escape to keep it, or --remove-formula-escape",
 	}
 	flags.StringArrayVar(&o.KeyColumns, "key-field", nil, "`name` of the CSV column or JSON field that has the key; may be repeated")
 	flags.Func("column-type", "`types` of CSV columns, such as total=number,paid=boolean; also integer, json and text", o.AddTypes)
@@ -38,6 +39,8 @@ func (f *produceFlags) addTableFlags(cmd *cobra.Command) {
 	flags.Func("decimal-mark", "`mark` in the numbers of CSV: point or comma", o.SetDecimalMark)
 	flags.StringVar(&o.Null, "null", "", "`text` of a CSV cell that means null; an empty cell is then empty text")
 	flags.BoolVar(&o.KeepsFormulas, "no-formula-escape", false, "keep an apostrophe that precedes a formula in CSV")
+	flags.BoolVar(&o.RemovesEscapes, "remove-formula-escape", false, "remove an apostrophe that precedes a formula, even if a spreadsheet has saved the CSV")
+	cmd.MarkFlagsMutuallyExclusive("no-formula-escape", "remove-formula-escape")
 	cmdline.CompleteFlag(cmd, "decimal-mark", cmdline.Words("point", "comma"))
 }
 
@@ -58,7 +61,7 @@ func (f *produceFlags) checkTableFlags(flags *pflag.FlagSet) error {
 	case f.format == csvFormat && (f.tombstone || f.hasNullKeys):
 		return misuse.Errorf("--tombstone excludes --format csv, in which no value is empty")
 	}
-	return requireCSV(flags, f.format, "column-type", "separator", "decimal-mark", "null", "no-formula-escape")
+	return requireCSV(flags, f.format, "column-type", "separator", "decimal-mark", "null", "no-formula-escape", "remove-formula-escape")
 }
 
 // readsBareLines reports whether the user has said nothing about what the lines hold.

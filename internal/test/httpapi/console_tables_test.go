@@ -39,4 +39,12 @@ func TestConsoleImportsAndExportsTables(t *testing.T) {
 	if _, err := io.Copy(io.Discard, download.Body); download.StatusCode != 200 || err == nil {
 		t.Errorf("an incomplete download ends with status %d and %v", download.StatusCode, err)
 	}
+
+	const escaped = "note\n'+49 30\n"
+	upload(escaped, "file-name", "a.csv").expect(t, 400, "choose to keep or remove it")
+	upload(escaped, "file-name", "a.csv", "apostrophes", "remove").expect(t, 200, "Imported 1 record")
+	upload(escaped, "file-name", "a.csv", "apostrophes", "keep").expect(t, 200, "Imported 1 record")
+	n.page("", export+"&only-fields=yes").expect(t, 200, ",\"'+49 30\"\r\n,\"''+49 30\"")
+	upload(`{"value": "not JSON"}`).expect(t, 200, "Imported 1 record")
+	n.page("", export).expect(t, 503, "it is not JSON")
 }

@@ -102,7 +102,7 @@ func (r *request) chooseImportFormat(e *recordfile.Encoder, file string) (*recor
 	if format == "csv" || format == "auto" && table.IsTable(r.field("file-name"), strings.NewReader(file)) {
 		return new(recordfile.Survey), r.importAsTable(e)
 	}
-	for _, name := range []string{"types", "separator", "decimal-mark", "null", "keep-apostrophes"} {
+	for _, name := range []string{"types", "separator", "decimal-mark", "null", "apostrophes"} {
 		if r.field(name) != "" {
 			return nil, badInput("the options for CSV do not apply, because the file is read as JSON Lines")
 		}
@@ -136,11 +136,13 @@ func (r *request) importAsJSON(e *recordfile.Encoder, open func(io.Reader) recor
 }
 
 func (r *request) importAsTable(e *recordfile.Encoder) (err error) {
-	o := table.Options{Null: r.field("null"), KeepsFormulas: r.field("keep-apostrophes") != "", Remedies: table.Remedies{
+	o := table.Options{Null: r.field("null"), Remedies: table.Remedies{
 		Separator:   "choose the separator in the options for CSV",
 		DecimalMark: "choose the decimal mark in the options for CSV",
 		Null:        "enter the text for null in the options for CSV",
+		Apostrophe:  "choose to keep or remove it in the options for CSV",
 	}}
+	o.KeepsFormulas, o.RemovesEscapes = r.field("apostrophes") == "keep", r.field("apostrophes") == "remove"
 	if err := cmp.Or(o.AddTypes(r.field("types")), o.SetSeparator(r.field("separator")), o.SetDecimalMark(r.field("decimal-mark"))); err != nil {
 		return badInput("%v", err)
 	}

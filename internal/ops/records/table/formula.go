@@ -7,6 +7,7 @@ package table
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -28,10 +29,28 @@ func isFormula(text []byte) bool {
 	return strings.ContainsRune("=+-@＝＋－＠", first) && !jsonscan.IsNumber(text) && !isNonFinite(text)
 }
 
-// unescape removes the apostrophe that [Writer] puts before a formula.
-func unescape(text []byte) []byte {
-	if len(text) > 0 && text[0] == '\'' && isFormula(text) {
-		return text[1:]
+// unescape takes a cell that begins with an apostrophe, and removes that if a formula follows. In a file that is not quoted as
+// an export is, the apostrophe may be a part of the text, or an escape that a spreadsheet has saved again, so the user must decide.
+func (r *Reader) unescape(column int) error {
+	switch c := &r.rows.cells[column]; {
+	case r.KeepsFormulas, !isFormula(c.text):
+	case r.RemovesEscapes, c.isQuoted && r.hasQuotedHeader:
+		c.text = c.text[1:]
+	default:
+		return r.atCell(column, fmt.Errorf("its apostrophe may be text, or an export's escape of a formula: %s", r.Remedies.Apostrophe))
 	}
-	return text
+	return nil
+}
+
+// unescapeRow is quick for the many cells without an apostrophe.
+func (r *Reader) unescapeRow() error {
+	for i := range r.rows.cells {
+		if text := r.rows.cells[i].text; len(text) < 2 || text[0] != '\'' {
+			continue
+		}
+		if err := r.unescape(i); err != nil {
+			return err
+		}
+	}
+	return nil
 }

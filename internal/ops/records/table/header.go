@@ -78,14 +78,15 @@ func (r *Reader) checkStart() error {
 }
 
 func (r *Reader) readNames() error {
+	if err := r.unescapeRow(); err != nil {
+		return err
+	}
 	positions := map[string]int{}
 	names := make([]string, len(r.rows.cells))
 	for i, c := range r.rows.cells {
 		name := string(c.text)
 		if !c.isQuoted {
 			name = strings.TrimFunc(name, func(c rune) bool { return unicode.IsSpace(c) || c == '\ufeff' })
-		} else if !r.KeepsFormulas {
-			name = string(unescape(c.text))
 		}
 		switch earlier, isRepeated := positions[name]; {
 		case strings.Contains(name, "\x00"):

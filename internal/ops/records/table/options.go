@@ -20,6 +20,8 @@ type Options struct {
 	Null string
 	// KeepsFormulas leaves the apostrophe before a formula in place.
 	KeepsFormulas bool
+	// RemovesEscapes removes it even if the file is not quoted as an export is. Without either option, such a cell is rejected.
+	RemovesEscapes bool
 	// KeyColumns name the columns that give the key.
 	KeyColumns []string
 	// ColumnTypes take precedence over the schemas.
@@ -29,7 +31,7 @@ type Options struct {
 }
 
 // Remedies tell the user of a command or a form how to set an option. Each is an imperative, such as "add --separator".
-type Remedies struct{ Separator, DecimalMark, Null string }
+type Remedies struct{ Separator, DecimalMark, Null, Apostrophe string }
 
 // Schemas are the types of a topic's keys and values. Each is nil without a schema.
 type Schemas struct{ Key, Value fieldtype.Lookup }

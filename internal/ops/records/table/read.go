@@ -59,10 +59,8 @@ func (r *Reader) Next() (_ *recordfile.Line, err error) {
 	if err := r.checkRow(); err != nil {
 		return nil, err
 	}
-	for i := range r.rows.cells {
-		if c := &r.rows.cells[i]; c.isQuoted && len(c.text) > 1 && c.text[0] == '\'' && !r.KeepsFormulas {
-			c.text = unescape(c.text)
-		}
+	if err := r.unescapeRow(); err != nil {
+		return nil, err
 	}
 	r.line = recordfile.Line{Partition: recordfile.NoPartition, Offset: model.NoOffset}
 	if r.value == nil {

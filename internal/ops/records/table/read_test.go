@@ -85,8 +85,9 @@ func TestOptionsDecideWhatCellsMean(t *testing.T) {
 		o    table.Options
 		want string
 	}{
-		{"a,b\n\"x\r\ny\",'=1\n", table.Options{}, `{"a":"x\r\ny","b":"'=1"}`},
-		{"a,b\n\"'=1\",\"'tis\"\n", table.Options{}, `{"a":"=1","b":"'tis"}`},
+		{"a,b\n\"x\r\ny\",'=1\n", table.Options{KeepsFormulas: true}, `{"a":"x\r\ny","b":"'=1"}`},
+		{"a,'=b\n'+49 30,'tis\n", table.Options{RemovesEscapes: true}, `{"a":"+49 30","=b":"'tis"}`},
+		{"\"a\",\"b\"\n\"'=1\",\"'tis\"\n", table.Options{}, `{"a":"=1","b":"'tis"}`},
 		{"a\n\"'=1\"\n", table.Options{KeepsFormulas: true}, `{"a":"'=1"}`},
 		{"a,b,c\n\\N,,\"\\N\"\n", table.Options{Null: `\N`}, `{"a":null,"b":"","c":"\\N"}`},
 		{"a,b\n1,2\n,\n,\n", table.Options{}, `{"a":"1","b":"2"} line 3: rows without any value are left out`},
@@ -129,6 +130,8 @@ func TestDoubtfulFilesNameTheirCause(t *testing.T) {
 		{file: "PK\x03\x04", want: "workbook"},
 		{file: `{"key":"a","value":1}`, want: "is JSON"},
 		{file: "a\tb\n1\t\\N\n", want: "databases write this for null"},
+		{file: "a,b\n1,\"'=a,b\"\n", want: "its apostrophe may be text"},
+		{file: "a,b\n1,'+49 30\n", want: "its apostrophe may be text"},
 		{file: "sep=;\na;b\n", o: table.Options{Separator: ','}, want: "says that its separator is"},
 		{file: strings.Repeat("a,", 20_000), want: "that many columns"},
 		{"a\tb\n\\N\tx\\ny\n", table.Options{Null: `\N`}, "an escape of COPY"},
