@@ -121,7 +121,7 @@ func parseExample(line string) error {
 	var words []string
 	command = strings.ReplaceAll(command, "$(pidof barnabas)", "1")
 	for _, w := range regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`).FindAllString(command, -1) {
-		if slices.Contains([]string{"|", ">", "<", "&", "&&", "#", "<<<", "\\"}, w) {
+		if slices.Contains([]string{"|", ">", ">>", "<", "&", "&&", "#", "<<<", "\\"}, w) {
 			break
 		}
 		if quote := w[:1]; quote == `"` || quote == `'` {
@@ -149,7 +149,8 @@ func TestDocumentedCommandsParse(t *testing.T) {
 	}
 	command := regexp.MustCompile(`(?m)^    (?:.*[|&] |sudo )?(?:\./)?(barnabas \S.*)$`)
 	tried := 0
-	for _, page := range append(pages, "../../README.md", "../../docs/tour.md", "../../docs/dafka.md", "../../docs/performance.md") {
+	for _, page := range append(pages, "../../README.md", "../../docs/tour.md", "../../docs/dafka.md", "../../docs/performance.md",
+		"../../docs/everyday.md", "../../docs/connect.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -90,5 +90,6 @@ func (f *flags) optionsFor(cmd *cobra.Command, c *connect.Flags) (console.Option
 // hasCredentials reports whether the console could do more than a visitor who connects to the cluster, the registry or Connect directly.
 func hasCredentials(c *connect.Flags) bool {
 	hasCertificate := c.Conn.TLS != nil && (len(c.Conn.TLS.Certificates) > 0 || c.Conn.TLS.GetClientCertificate != nil)
-	return c.Conn.SASL != nil || hasCertificate || strings.Contains(c.Registry, "@") || c.Resolved.Connect.HasCredentials()
+	hasWorkerLogin := c.Resolved != nil && c.Resolved.Connect.HasCredentials()
+	return c.Conn.SASL != nil || hasCertificate || strings.Contains(c.Registry, "@") || hasWorkerLogin
 }

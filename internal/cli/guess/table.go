@@ -15,6 +15,7 @@ func readingCommands() []string {
 	return []string{
 		"acl list", "acl suggest", "acl test", "chain describe", "chain list", "cluster health", "cluster status", "cluster voters",
 		"config describe", "context list", "context show", "coord", "export", "group describe", "group lag", "group list", "group members", "history",
+		"connect config", "connect describe", "connect list", "connect offsets", "connect plugins",
 		"log dump", "log verify", "meta", "mirror status", "node ready", "node status", "offset", "quota list",
 		"schema check", "schema get", "schema list", "tail", "top", "topic describe", "topic list",
 		"txn describe", "txn find-hanging", "txn list",
