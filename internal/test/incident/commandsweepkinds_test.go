@@ -9,6 +9,8 @@ const (
 	kindFamily = "a family of commands, which prints its help"
 	// kindMirror needs a source cluster, which a site cannot reach. Package mirroring runs the reads of an existing mirror during outages.
 	kindMirror = "a read of two clusters"
+	// kindConnect needs Kafka Connect, which a site lacks. Package httpapi runs these while a node or a worker is down.
+	kindConnect = "a command for a connector"
 )
 
 // unsweptCommands returns the names of the commands that the sweep does not run, by their kinds.
@@ -22,8 +24,8 @@ func unsweptCommands() map[string][]string {
 			"cluster voters add", "cluster voters remove",
 			"group delete", "group delete-offsets",
 			"mirror delete", "mirror failover", "mirror pause", "mirror prune", "mirror resume",
-			"produce", "schema delete", "schema register",
-			"topic create", "topic delete", "topic produce", "topic purge", "topic trim", "topic undelete",
+			"schema delete", "schema register",
+			"topic create", "topic delete", "topic purge", "topic trim", "topic undelete",
 			"txn abort", "txn fence", "usage erase", "user add", "user apply", "user remove",
 		},
 		kindLocal: {
@@ -46,8 +48,12 @@ func unsweptCommands() map[string][]string {
 		},
 		kindServer: {"console", "dafka store", "dafka tower", "dev cluster", "dev test", "serve", "shell"},
 		kindFamily: {
-			"acl", "bench", "chain", "cluster", "config", "context", "dafka", "dev", "dev fault", "group", "log", "mirror", "node", "partition",
+			"acl", "bench", "chain", "cluster", "config", "connect", "context", "dafka", "dev", "dev fault", "group", "log", "mirror", "node", "partition",
 			"quota", "schema", "topic", "txn", "user",
+		},
+		kindConnect: {
+			"connect config", "connect create", "connect delete", "connect describe", "connect edit", "connect offsets", "connect pause",
+			"connect plugins", "connect reset-offsets", "connect restart", "connect resume", "connect stop",
 		},
 		kindMirror: {"mirror create", "mirror promote", "mirror update", "mirror verify"},
 	}

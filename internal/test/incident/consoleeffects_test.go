@@ -159,8 +159,11 @@ func withoutPartitions(topics, indexes string) pageEffects {
 // withoutGroups has what only the coordinators of some groups know.
 func withoutGroups(names string) pageEffects {
 	return pageEffects{
-		unreachable: onPages(groupLists, "("+names+"): .*"),
-		incomplete:  onPages(groupLists),
+		unreachable: slices.Concat(
+			onPages(groupLists, "("+names+"): .*"),
+			onPages("/connectors", "No connectors were found", "No group of Connect workers exists.*", "This page shows the connectors .*"),
+		),
+		incomplete:  onPages(groupLists + "|/connectors"),
 		unavailable: onPages(`/group(/lag|/reset)?\?id=(` + names + ")"),
 	}
 }

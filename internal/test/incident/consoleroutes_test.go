@@ -51,6 +51,7 @@ func consoleReads() map[string][]string {
 		"GET /console/group":       {"/console/group?id={group 1}", "/console/group?id={group 3}", "/console/group?id=shipping"},
 		"GET /console/group/reset": {"/console/group/reset?id={group 1}&to=earliest", "/console/group/reset?id={group 1}&to=latest&topic=audit&partition=0"},
 
+		"GET /console/connectors":           {"/console/connectors"},
 		"GET /console/clients":              {"/console/clients"},
 		"GET /console/transactions":         {"/console/transactions"},
 		"GET /console/transactions/hanging": {"/console/transactions/hanging?idle=1s", "/console/transactions/hanging?idle=1s&topic=audit"},
@@ -95,6 +96,15 @@ func consoleChanges() []string {
 	}
 }
 
+// consoleConnectorRoutes need Kafka Connect, which a site lacks. Package httpapi runs them while a worker is down.
+func consoleConnectorRoutes() []string {
+	return []string{
+		"GET /console/connector", "GET /console/connector/settings", "POST /console/connectors", "POST /console/connector/settings",
+		"POST /console/connector/pause", "POST /console/connector/stop", "POST /console/connector/resume", "POST /console/connector/restart",
+		"POST /console/connector/reset-offsets", "POST /console/connector/delete",
+	}
+}
+
 // consoleRoutesWithoutCluster are files, redirects, the login, and pages that ask no broker.
 func consoleRoutesWithoutCluster() []string {
 	return []string{
@@ -118,7 +128,7 @@ func TestEveryConsoleRouteIsClassified(t *testing.T) {
 			router.Handle(pattern, http.NotFoundHandler())
 		}
 
-		classified := slices.Concat(consoleChanges(), consoleRoutesWithoutCluster())
+		classified := slices.Concat(consoleChanges(), consoleConnectorRoutes(), consoleRoutesWithoutCluster())
 		for pattern, examples := range consoleReads() {
 			for _, example := range examples {
 				path, _, _ := strings.Cut(example, "?")

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/inputfile"
 	"github.com/barnabas-log/barnabas/internal/ops/changes/apply"
+	"github.com/barnabas-log/barnabas/internal/ops/connect/connectors"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
 )
 
@@ -76,8 +77,9 @@ func fileEntries(t *testing.T, n node) []fileEntry {
 			[]shape{{"", "a,", ""}, {"", "a,0,0\n", "a"}},
 			command("group reset-offsets g --from-file FILE"),
 		},
-		{[]string{"internal/cli/schemacmd/register.go"}, "f.avsc", inputfile.Schema, ordinary, opaque(), command("schema register s FILE")},
+		{[]string{"internal/cli/cmdline/textfile.go", "internal/cli/schemacmd/register.go"}, "f.avsc", inputfile.Schema, ordinary, opaque(), command("schema register s FILE")},
 		{nil, "f.avsc", inputfile.Schema, ordinary, nil, command("schema register s - --type avro")},
+		{nil, "f.json", connectors.MaxSettingsBytes, timesParsed, []shape{{"{", `"#":0,`, `"":0}`}}, command("connect create FILE")},
 		{
 			[]string{"internal/ops/records/recordview/schemafile.go"},
 			"f.proto", inputfile.Schema, timesParsed,
@@ -132,6 +134,8 @@ func unmeasuredSources() map[string]string {
 		"internal/security/keystore/revocationfile.go":   trusted,
 		"internal/security/oauth/issuer.go":              trusted,
 		"internal/cli/configcmd/secrets.go":              "it is the value of one setting, and has a limit",
+		"internal/clientconfig/replacefile.go":           "it is the clusters file, whose reading is measured, and has the same limit",
+		"internal/ops/connect/worker/client.go":          "the worker that an administrator has named writes it, and it has a limit",
 		"internal/web/restproxy/valuestream.go":          "the text is already in memory",
 		"internal/faults/control/http.go":                "the caller passes a limited reader",
 		"internal/lib/inputfile/inputfile.go":            "it applies the limits",

@@ -94,7 +94,7 @@ func List(ctx context.Context, a *admin.Client, q Query) (Report, error) {
 	}
 
 	listed, err := a.Groups(ctx)
-	if err := groups.ListingError(listed, err); err != nil && !incomplete.IsPartial(err) {
+	if err != nil && len(listed) == 0 && !incomplete.IsOutage(err) { // During an outage, the worker may still know the connectors.
 		return Report{}, err
 	}
 	l.missing.Add("the groups of workers and sinks", err)
