@@ -259,6 +259,17 @@ func TestConnectWorkerFails(t *testing.T) {
 		t.Error("the console has followed a redirect")
 	}
 
+	// The group is not that of a standalone worker, so it says nothing about that one's connectors.
+	worker.set(func() {
+		worker.intercept = func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/connectors" {
+				fmt.Fprint(w, `{"alone":{"status":{"type":"source","connector":{"state":"RUNNING","worker_id":"standalone:8083"}}}}`)
+			}
+			fmt.Fprint(w, "{}")
+		}
+	})
+	c.run("admin", "connect", "list", "--connect-url", server.URL).expect(t, 0, "alone source RUNNING")
+
 	worker.set(func() { worker.intercept = nil })
 	other.Close()
 	c.run("admin", "connect", "config", "sink", "--connect-url", other.URL+","+server.URL).expect(t, 0, `"tasks.max": "2"`)

@@ -178,7 +178,7 @@ func (l *lister) combine(topics []statusTopic, workers []status.Group, managed m
 	}
 
 	// A worker repeats the last report of one that has died. Only the group tells that, if the caller sees it.
-	seesGroup := slices.ContainsFunc(workers, func(g status.Group) bool { return len(g.Workers) > 0 })
+	seesGroup := slices.ContainsFunc(workers, func(g status.Group) bool { return mayBeGroupOf(g, managed, ownTopic != "") })
 	for name, c := range managed {
 		if l.NeedsStatusTopic && !inOwnTopic[name] {
 			continue
@@ -206,6 +206,19 @@ func (l *lister) combine(topics []statusTopic, workers []status.Group, managed m
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.StatusTopic, b.StatusTopic))
 	})
 	return all
+}
+
+// mayBeGroupOf reports whether a group can be that of the worker. A standalone worker has neither a group nor a status topic.
+func mayBeGroupOf(g status.Group, managed map[string]worker.Connector, hasStatusTopic bool) bool {
+	if hasStatusTopic {
+		return len(g.Workers) > 0
+	}
+	for _, c := range managed {
+		if slices.ContainsFunc(c.Instances(), func(x *status.Instance) bool { return g.Workers[x.Worker] }) {
+			return true
+		}
+	}
+	return false
 }
 
 // topicOf returns the status topic that agrees with a worker on where the most connectors run, or "" if none does.
