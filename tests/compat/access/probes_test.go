@@ -171,6 +171,7 @@ func (v variables) extensions(t *testing.T) []probe {
 		envelope(t, "private/http", private.HTTP, httpRequest("GET", recordsPath, "")),
 		tunneled("tunnel/registry", tunnel.Registry, httpRequest("GET", subjectPath+"/1", "")),
 		tunneled("tunnel/history", 126, `{"type":"topic"}`),
+		tunneled("tunnel/changes", tunnel.Changes, `{"action":"connector paused","type":"connector","name":"c"}`),
 		tunneled("tunnel/mirror", 121, `{"op":"describe","timeoutMs":30000}`),
 		tunneled("tunnel/evidence", 122, `{"groups":["Zw=="],"partitions":[{"topic":"t"}]}`),
 		tunneled("tunnel/letters", 116, `{"group":"Zw=="}`),
