@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/health"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/tests/harness/connect"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -52,6 +53,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	healthy.stop()
 
 	p.expectFiring(func() { c.dropShareRecord(p) }, "ShareRecordsDropped")
+	p.expectFiring(func() { connect.ImitateFailure(t, c.Node(1).Addr) }, `ConnectorFailed connector="broken"`)
 	p.expectFiring(func() {
 		c.createTopic("strict", 1, map[string]string{"min.insync.replicas": "2"}, 1, 3)
 		c.createTopic("only-on-2", 1, nil, 2)

@@ -12,6 +12,8 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/barnabas-log/barnabas/tests/harness/connect"
 )
 
 const operating = "../../../docs/operating/"
@@ -138,6 +140,7 @@ func TestQueriesUseExistingMetrics(t *testing.T) {
 	b := start(t)
 	b.work()
 	b.commitBeyondEnd()
+	connect.ImitateFailure(t, b.Addr)
 	b.subscribe()
 	b.push()
 	known, types := map[string]map[string]bool{}, map[string]dto.MetricType{}
@@ -319,6 +322,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	b := start(t, "metrics.partitions=true")
 	b.work()
 	b.commitBeyondEnd()
+	connect.ImitateFailure(t, b.Addr)
 	b.subscribe()
 	b.push()
 	families := b.scrape()

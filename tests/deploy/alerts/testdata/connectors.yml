@@ -1,4 +1,4 @@
-# The alert on Kafka Connect's failed tasks. tests/clients/connect provokes its metric with a real worker.
+# The alert on Kafka Connect's failed tasks.
 rule_files: [../../../../deploy/alerts.yml]
 evaluation_interval: 1m
 tests:
