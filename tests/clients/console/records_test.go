@@ -85,7 +85,8 @@ func followRecordsPage(t *testing.T, brokers, staging string) {
 		case isOutput && !strings.Contains(printed, line):
 			t.Errorf("got %q, want %q", printed, line)
 		case strings.HasPrefix(line, "    "):
-			printed = sh(line)
+			// The rows of CSV end in CRLF, which a page cannot show.
+			printed = strings.ReplaceAll(sh(line), "\r\n", "\n")
 		}
 	}
 	if got := sh(recordsChecks); got != wantRecords {

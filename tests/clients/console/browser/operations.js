@@ -92,7 +92,7 @@ const tasks = (page, problems) => {
       await open("");
       await see("You may not describe any topic");
       await check("overview-without-rights");
-      assert.deepEqual(await page.locator("nav[aria-label=Main] a").allInnerTexts(), ["Overview", "Topics", "Groups", "Schemas", "Transactions", "Cluster"]);
+      assert.deepEqual(await page.locator("nav[aria-label=Main] a").allInnerTexts(), ["Overview", "Topics", "Groups", "Schemas", "Connectors", "Transactions", "Cluster"]);
       assert((await followAllLinks()).includes("/console/cluster/history"));
     },
     async "read one topic, whose leaders are three nodes"() {
