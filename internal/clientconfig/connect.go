@@ -99,10 +99,12 @@ func (c Connect) Transport() (*http.Transport, error) {
 // httpTransport returns a transport that uses the certificate files of s.
 func (s *Settings) httpTransport() (_ *http.Transport, err error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
-	if c.RootCAs, err = s.roots(); err != nil {
+	c.RootCAs, err = s.roots()
+	if err != nil {
 		return nil, err
 	}
-	if c.Certificates, err = s.certificates(); err != nil {
+	c.Certificates, err = s.certificates()
+	if err != nil {
 		return nil, err
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()

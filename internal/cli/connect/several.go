@@ -106,7 +106,8 @@ func (f *Flags) useOnly(entry clientconfig.Settings) (err error) {
 	if len(entry.Brokers) == 0 {
 		return misuse.Errorf("its entry in %s has no brokers", clientconfig.ClustersFile())
 	}
-	if f.Brokers, err = NormalizeBrokers(entry.Brokers); err != nil {
+	f.Brokers, err = NormalizeBrokers(entry.Brokers)
+	if err != nil {
 		return err
 	}
 	f.beginRun()

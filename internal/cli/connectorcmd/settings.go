@@ -75,11 +75,13 @@ changes an address: then give the secrets again. If a file lacks a setting that 
 		Args:    cmdline.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			e := edit{unset: unset}
-			if e.set, err = parseAssignments(args[1:]); err != nil {
+			e.set, err = parseAssignments(args[1:])
+			if err != nil {
 				return err
 			}
 			if file != "" {
-				if e.replacement, err = readSettings(cmd, file); err != nil {
+				e.replacement, err = readSettings(cmd, file)
+				if err != nil {
 					return err
 				}
 			}

@@ -64,7 +64,8 @@ var variableName = regexp.MustCompile(`^([A-Za-z_]\w*)?$`)
 // complete checks an entry as far as that is possible without its secrets. It makes the paths absolute, because those in the file are
 // relative to the file.
 func complete(entry *clientconfig.Settings) (err error) {
-	if entry.Brokers, err = connect.NormalizeBrokers(entry.Brokers); err != nil {
+	entry.Brokers, err = connect.NormalizeBrokers(entry.Brokers)
+	if err != nil {
 		return err
 	}
 	if err := entry.CheckMechanism(); err != nil {
@@ -89,7 +90,8 @@ func complete(entry *clientconfig.Settings) (err error) {
 		if *path == "" {
 			continue
 		}
-		if *path, err = filepath.Abs(*path); err != nil {
+		*path, err = filepath.Abs(*path)
+		if err != nil {
 			return err
 		}
 	}

@@ -53,7 +53,8 @@ func (f *produceFlags) newInput(topic string, v *view, notes io.Writer) (in *inp
 		return nil, err
 	}
 	if names := f.table.KeyColumns; len(names) > 0 && f.format != csvFormat {
-		if in.keyFields, err = table.ParseKeyFields(names); err != nil {
+		in.keyFields, err = table.ParseKeyFields(names)
+		if err != nil {
 			return nil, misuse.Errorf("--key-field: %w", err)
 		}
 	}

@@ -227,7 +227,8 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 		return fmt.Errorf("0 records written before the error: %w", err)
 	}
 	if f.dryRun {
-		if input.plain, err = encoder(); err != nil {
+		input.plain, err = encoder()
+		if err != nil {
 			return err
 		}
 		view.warnIfOutOfReach(cmd.ErrOrStderr(), m)

@@ -67,7 +67,8 @@ func (d *session) startTable() (err error) {
 	show := func(r *cluster.Record, side recordview.Side) (recordview.Shown, error) {
 		return d.view.show(r, side, serde.Readable)
 	}
-	if d.table, err = table.NewWriter(d.escape.Writer(d.out), columns, show); err != nil {
+	d.table, err = table.NewWriter(d.escape.Writer(d.out), columns, show)
+	if err != nil {
 		return misuse.Errorf("--columns: %w", err)
 	}
 	d.table.KeepsFormulas, d.print = f.columns.keepsFormulas, d.table.Write

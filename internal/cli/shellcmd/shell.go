@@ -236,8 +236,11 @@ func namesCluster(cmd *cobra.Command, args []string) bool {
 		args = args[:end]
 	}
 	return slices.ContainsFunc(args, func(word string) bool {
+		if word == "--cluster" {
+			return bareMeans == ""
+		}
 		name, hasName := strings.CutPrefix(word, "--cluster=")
-		return hasName && name != bareMeans || word == "--cluster" && bareMeans == ""
+		return hasName && name != bareMeans
 	})
 }
 

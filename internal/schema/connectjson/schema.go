@@ -79,7 +79,9 @@ func compile(v jsonscan.Value, depth int) (s *schema, err error) {
 	}
 
 	isLogical := s.time != nil || s.decimal != nil || s.isVariableDecimal
-	s.hasLogical = s.hasLogical || isLogical || s.keys != nil && s.keys.hasLogical || s.items != nil && s.items.hasLogical
+	hasLogicalKeys := s.keys != nil && s.keys.hasLogical
+	hasLogicalItems := s.items != nil && s.items.hasLogical
+	s.hasLogical = s.hasLogical || isLogical || hasLogicalKeys || hasLogicalItems
 	return s, nil
 }
 

@@ -29,7 +29,7 @@ const newConnectorSettings = `{
   "tasks.max": "1"
 }`
 
-// versionOf takes settings without their secrets, so that nobody can test a guess against it.
+// versionOf takes settings without their secrets, so that a user cannot test a guessed secret against the version.
 func versionOf(shown secrets.Settings) string {
 	sum := sha256.Sum256([]byte(connectors.FormatJSON(shown)))
 	return hex.EncodeToString(sum[:16])
@@ -43,7 +43,8 @@ func (r *request) showConnectorForm() error {
 	}
 	form := connectorForm{Name: r.form.Get("name"), Settings: newConnectorSettings}
 	if form.Name == "" {
-		if form.Plugins, err = m.Plugins(r.ctx); err != nil {
+		form.Plugins, err = m.Plugins(r.ctx)
+		if err != nil {
 			return withConnectStatus(err)
 		}
 		return r.showForm("connector-form", "New connector", form)

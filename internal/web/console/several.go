@@ -77,7 +77,8 @@ func pathElement(name string) string {
 	var element strings.Builder
 	for i, c := range []byte(name) {
 		isAlphanumeric := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
-		if isAlphanumeric || c == '-' || c == '_' || c == '.' && i > 0 {
+		isInnerDot := c == '.' && i > 0
+		if isAlphanumeric || c == '-' || c == '_' || isInnerDot {
 			element.WriteByte(c)
 		} else {
 			fmt.Fprintf(&element, "~%02X", c)

@@ -48,7 +48,8 @@ type existing struct {
 }
 
 func (m *Manager) find(ctx context.Context, name string) (c existing, err error) {
-	if c.settings, err = m.worker.Settings(ctx, name); err == nil {
+	c.settings, err = m.worker.Settings(ctx, name)
+	if err == nil {
 		c.rules, err = m.worker.Rules(ctx, c.settings)
 	}
 	return c, hideIn(err, c.hider())

@@ -56,8 +56,12 @@ func Summarize(key, value recordview.Shown) (_ Summary, ok bool) {
 func (r row) deleted() []byte {
 	text, isComplete := []byte{'{'}, r.isSurelyComplete()
 	for _, c := range r {
-		if c.before != nil && (isComplete || c.isKey || !c.mayBeFiller) {
-			text = append(append(append(jsonscan.Minimal.AppendString(text, []byte(c.Name)), ':'), c.before...), ',')
+		isReliable := isComplete || !c.mayBeFiller
+		if c.before != nil && isReliable {
+			text = jsonscan.Minimal.AppendString(text, []byte(c.Name))
+			text = append(text, ':')
+			text = append(text, c.before...)
+			text = append(text, ',')
 		}
 	}
 	return append(bytes.TrimSuffix(text, []byte(",")), '}')

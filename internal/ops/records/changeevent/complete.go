@@ -28,7 +28,9 @@ func rowOf(columns []avroschema.Column, key, before, after jsonscan.Value) row {
 	for i, column := range columns {
 		c := cell{Column: column, before: rawOf(before.Get(column.Name)), after: rawOf(after.Get(column.Name))}
 		c.isKey = key.Get(column.Name).Kind() != jsonscan.Absent
-		c.mayBeFiller = !c.isKey && (isZero(before.Get(column.Name)) || bytes.Equal(c.before, column.Default) || isPlaceholder(c.before))
+		if !c.isKey {
+			c.mayBeFiller = isZero(before.Get(column.Name)) || bytes.Equal(c.before, column.Default) || isPlaceholder(c.before)
+		}
 		r[i] = c
 	}
 	return r

@@ -246,7 +246,8 @@ func (v *View) encodeBySchema(ctx context.Context, p *serde.Payload, part *Part,
 	case part.Stored != nil:
 		p.Data, err = part.encodeAs(JSON, SideOf(*p))
 	case !isSaved:
-		if p.Data, err = v.StoredText(p.Data); err == nil && !p.IsKey {
+		p.Data, err = v.StoredText(p.Data)
+		if err == nil && !p.IsKey {
 			err = v.CheckPlainValue(ctx, p.Topic, p.Data)
 		}
 	}

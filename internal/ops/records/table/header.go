@@ -33,7 +33,8 @@ func (r *Reader) readHeader() error {
 	if err := r.checkStart(); err != nil {
 		return err
 	}
-	if s.splitAt([]byte(usualSeparators)...); r.separator != 0 {
+	s.splitAt([]byte(usualSeparators)...)
+	if r.separator != 0 {
 		s.splitAt(r.separator)
 	}
 	s.skipsPadding = true

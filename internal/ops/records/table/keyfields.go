@@ -87,7 +87,8 @@ func (k *keyedLines) Next() (*recordfile.Line, error) {
 	switch {
 	case err != nil || !l.IsToBeWritten():
 	case l.Key.Data == nil:
-		if l.Key, err = k.fields.KeyOf(l.Value.Data); err != nil {
+		l.Key, err = k.fields.KeyOf(l.Value.Data)
+		if err != nil {
 			err = k.AtLine(err)
 		}
 	case !k.hasWarned:

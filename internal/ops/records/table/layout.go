@@ -76,7 +76,8 @@ func (r *Reader) plan() (err error) {
 			return r.noSuchColumn(name)
 		}
 	}
-	if r.key, err = r.planKey(); err != nil {
+	r.key, err = r.planKey()
+	if err != nil {
 		return err
 	}
 	r.value = newObject()

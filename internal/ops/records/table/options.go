@@ -38,7 +38,8 @@ type Schemas struct{ Key, Value fieldtype.Lookup }
 
 // SchemasOf returns the types of the schemas with which a view encodes new records.
 func SchemasOf(ctx context.Context, v *recordview.View, topic string) (s Schemas, err error) {
-	if s.Value, err = v.FieldTypes(ctx, topic, recordview.Value); err != nil {
+	s.Value, err = v.FieldTypes(ctx, topic, recordview.Value)
+	if err != nil {
 		return s, err
 	}
 	s.Key, err = v.FieldTypes(ctx, topic, recordview.Key)

@@ -66,7 +66,8 @@ func (r *Reader) Next() (_ *recordfile.Line, err error) {
 	if r.value == nil {
 		return &r.line, r.readWholeRecord()
 	}
-	if r.valueText, err = r.appendObject(r.valueText[:0], r.value); err != nil {
+	r.valueText, err = r.appendObject(r.valueText[:0], r.value)
+	if err != nil {
 		return nil, err
 	}
 	r.line.Value = recordview.Part{Data: r.valueText, IsJSON: true}
@@ -107,7 +108,10 @@ func (r *Reader) isNull(m *member) bool {
 		return !slices.ContainsFunc(m.members, func(child *member) bool { return !r.isNull(child) })
 	}
 	c := &r.rows.cells[m.column]
-	return !c.isQuoted && string(c.text) == r.Null || !m.types.Has(fieldtype.Text|binary) && len(bytes.TrimSpace(c.text)) == 0
+	if !c.isQuoted && string(c.text) == r.Null {
+		return true
+	}
+	return !m.types.Has(fieldtype.Text|binary) && len(bytes.TrimSpace(c.text)) == 0
 }
 
 func (r *Reader) appendObject(dst []byte, object *member) (_ []byte, err error) {

@@ -183,7 +183,8 @@ func (s *scanner) cell() (c cell, err error) {
 	for s.skipsPadding && s.skip(' ') {
 		c.isPadded = true
 	}
-	if c.isQuoted = s.skip('"'); c.isQuoted {
+	c.isQuoted = s.skip('"')
+	if c.isQuoted {
 		err = s.quoted()
 	} else {
 		err = s.bare()

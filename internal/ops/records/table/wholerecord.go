@@ -48,14 +48,17 @@ func (r *Reader) readWholeRecord() (err error) {
 	if at := slices.Index(r.names, "aborted"); at >= 0 {
 		l.Aborted = booleanOf(cells[at].text) == "true"
 	}
-	if l.Key, err = r.readPart(keyAt); err != nil {
+	l.Key, err = r.readPart(keyAt)
+	if err != nil {
 		return err
 	}
-	if l.Value, err = r.readPart(valueAt); err != nil {
+	l.Value, err = r.readPart(valueAt)
+	if err != nil {
 		return err
 	}
 	if text := cells[headersAt].text; len(text) > 0 && !bytes.Equal(text, []byte("[]")) {
-		if l.Headers, err = recordfile.ParseHeaders(text); err != nil {
+		l.Headers, err = recordfile.ParseHeaders(text)
+		if err != nil {
 			return r.atCell(headersAt, err)
 		}
 	}

@@ -135,7 +135,8 @@ func (w *Writer) decode(r *cluster.Record, side recordview.Side) (err error) {
 	if !s.isNeeded {
 		return nil
 	}
-	if s.Shown, err = w.show(r, side); err != nil {
+	s.Shown, err = w.show(r, side)
+	if err != nil {
 		return err
 	}
 	if !s.needsFields {
@@ -153,14 +154,16 @@ func (s *shownSide) parse(r *cluster.Record, side recordview.Side) (err error) {
 	if s.Err != nil || len(s.Text) == 0 {
 		return s.Err
 	}
-	if s.root.value, err = s.document.Parse(s.Text); err == nil {
+	s.root.value, err = s.document.Parse(s.Text)
+	if err == nil {
 		return nil
 	}
 	if s.Encoding == recordview.None && recordview.PayloadOf(r, side).HasSchema() {
 		return errNotDecoded
 	}
 	if side == recordview.Value { // As in a filter, a value in MessagePack or URL encoding has fields.
-		if s.root.value, err = s.document.Parse(s.Guessed().Text); err == nil {
+		s.root.value, err = s.document.Parse(s.Guessed().Text)
+		if err == nil {
 			return nil
 		}
 	}
