@@ -140,8 +140,8 @@ func (c *Cluster) inSync() error {
 		if err != nil {
 			return fmt.Errorf("quorum: %w", err)
 		}
-		if len(q.CurrentVoters) != cmp.Or(c.voters, len(c.nodes)) {
-			return fmt.Errorf("%d voters", len(q.CurrentVoters))
+		if err := checkVoters(q, cmp.Or(c.voters, len(c.nodes))); err != nil {
+			return err
 		}
 		for _, at := range c.seeds {
 			m, err := w.describe(at)
@@ -154,6 +154,20 @@ func (c *Cluster) inSync() error {
 			if err := w.checkExtraTopics(at); err != nil {
 				return fmt.Errorf("%s: %w", at, err)
 			}
+		}
+	}
+	return nil
+}
+
+// checkVoters also requires that the voters have the whole log. The leader lists new voters before they have stored that change, so
+// a crash at that moment would leave them without a vote.
+func checkVoters(q *wire.DescribeQuorumResponsePartitionData, want int) error {
+	if len(q.CurrentVoters) != want {
+		return fmt.Errorf("%d voters", len(q.CurrentVoters))
+	}
+	for _, v := range q.CurrentVoters {
+		if v.LogEndOffset != q.HighWatermark {
+			return fmt.Errorf("the log of voter %d ends at %d, and the high watermark is %d", v.ReplicaID, v.LogEndOffset, q.HighWatermark)
 		}
 	}
 	return nil

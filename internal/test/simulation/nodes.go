@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/broker"
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -103,9 +104,16 @@ func (n *node) boot(l *incarnation, fs vfs.FS) (*broker.Broker, error) {
 	})
 }
 
+// startTimeout ends the wait for a node that never starts. Otherwise its retries would keep virtual time running forever.
+const startTimeout = time.Hour
+
 // await returns when the node is serving requests.
 func (n *node) await() error {
-	<-n.current.started
+	select {
+	case <-n.current.started:
+	case <-time.After(startTimeout):
+		return fmt.Errorf("%s has not started after %v", n.name, startTimeout)
+	}
 	if n.current.err != nil {
 		return fmt.Errorf("%s: start: %w", n.name, n.current.err)
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -198,7 +199,8 @@ func threeNodes(t *testing.T) *testCluster {
 	a := admin.New(dial(t, s.addr))
 	eventually.NoError(t, testTimeout, func() error {
 		q, err := a.Quorum(testContext(t))
-		return errorUnless(len(q.Voters) == 3, "quorum: %+v, %v", q, err)
+		lags := func(v admin.QuorumNode) bool { return v.End != q.HighWatermark }
+		return errorUnless(len(q.Voters) == 3 && !slices.ContainsFunc(q.Voters, lags), "quorum: %+v, %v", q, err)
 	})
 	return s
 }
