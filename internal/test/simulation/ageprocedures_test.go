@@ -59,8 +59,8 @@ func administrationEvents() []everydayEvent {
 				return errors.Join(err, groups.Commit(ctx, a, "readers", offsets))
 			})
 		}},
-		{name: "undo a change", run: (*agedCluster).changeAndUndo},
-		{name: "maintenance mode", run: asAdmin(func(ctx context.Context, a *admin.Client) error {
+		{name: "undo a change", lasts: 5 * time.Second, run: (*agedCluster).changeAndUndo},
+		{name: "maintenance mode", lasts: 5 * time.Second, run: asAdmin(func(ctx context.Context, a *admin.Client) error {
 			return errors.Join(errorOnly(reassign.SetMaintenance(ctx, a, 2, time.Hour)), errorOnly(reassign.SetMaintenance(ctx, a, 2, 0)))
 		})},
 	}
