@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 )
@@ -113,7 +114,7 @@ func (s *shell) completions(before, prefix string) []string {
 	}
 	// Use the shell completions of the barnabas commands.
 	var out bytes.Buffer
-	root := s.newRoot()
+	root := cmdline.WithCompleters(s.newRoot)
 	root.SetArgs(append(append([]string{"__complete"}, words...), prefix))
 	root.SetOut(&out)
 	root.SetErr(new(bytes.Buffer))
