@@ -164,12 +164,16 @@ func (c readComparison) checkRepetitions() (problems []string) {
 	return problems
 }
 
+// randomID matches the id of a topic or a cluster, in which a short name can occur by chance. No name on a site has 22 characters.
+var randomID = regexp.MustCompile(`[\s"=][\w-]{22}[\s",]`)
+
 func (c readComparison) checkHiddenNames() (problems []string) {
 	if c.fault != oneTeam {
 		return nil
 	}
 	// The topic of the dead letters is called "failed".
 	printed := strings.ReplaceAll(c.during.stdout+c.during.stderr, "uthorization failed", "")
+	printed = randomID.ReplaceAllString(printed, "")
 	for _, name := range outOfReach(oneTeam).FindAllString(printed, -1) {
 		if isArgument := strings.Contains(c.during.command, name); !isArgument {
 			problems = append(problems, fmt.Sprintf("it names %s, which ACLs hide", name))

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/process"
 	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
+	"github.com/barnabas-log/barnabas/internal/test/onecore"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 )
@@ -26,7 +27,7 @@ func TestMain(m *testing.M) {
 
 	// The runtime creates its channels for signals at their first use, which must not be in virtual time.
 	process.DelaySIGPIPE()(nil)
-	os.Exit(m.Run())
+	onecore.Main(m)
 }
 
 // faultyNode is the node that the faults hit. The commands bootstrap from node 1.
