@@ -8,6 +8,7 @@ FUZZTIME  ?= 10s
 RUNS      ?= 50
 BUSY      ?= $(shell getconf _NPROCESSORS_ONLN)
 PKG       ?= ./...
+TEST_TIMEOUT ?= 90m
 MODULE     = github.com/barnabas-log/barnabas
 REPORT     = bin/testreport
 STAGES     = $(MAKE) --no-print-directory -f .ci/stages.mk
@@ -17,7 +18,7 @@ TOOLEXEC   = -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1 $(TIMED)'
 TIMED      = $(if $(CPU_LOG),"$(CURDIR)/.ci/timed")
 # TAGS=ranked checks the lock order: see internal/lib/lockorder. It compiles most packages again, so only the stages set it.
 # Vet has its own stage.
-TEST       = $(GO) test -json -tags '$(TAGS)' -vet off $(TOOLEXEC) -exec '$(TIMED)' -timeout 90m
+TEST       = $(GO) test -json -tags '$(TAGS)' -vet off $(TOOLEXEC) -exec '$(TIMED)' -timeout $(TEST_TIMEOUT)
 # A pattern for the tests that have a marker, such as "//test:race". docs/internals/testing.md lists the markers.
 marked     = ^($(shell grep -rhE -B 1 --include '*_test.go' '^.//test:(.*,)?$(1)(,|$$)' [a-z]*/ | grep -o 'Test[A-Za-z0-9_]*' | paste -s -d '|' -))$$
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
