@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -81,7 +80,7 @@ type Streams struct {
 
 // Execute is like [Run], for a caller that provides the streams, and ends ctx in place of a signal.
 func Execute(ctx context.Context, args []string, s Streams) int {
-	root := newRootFor(args)
+	root := NewRoot()
 	root.SetIn(s.In)
 	root.SetErr(s.Err)
 	if s.Out != os.Stdout { // Cobra would also print to an explicit output what it otherwise prints to standard error.
@@ -104,14 +103,6 @@ func Execute(ctx context.Context, args []string, s Streams) int {
 		return ExitUsage
 	}
 	return ExitFailure
-}
-
-// newRootFor returns the command tree, with the completers of its flags only if args ask for a completion.
-func newRootFor(args []string) *cobra.Command {
-	if slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd) {
-		return cmdline.WithCompleters(NewRoot)
-	}
-	return NewRoot()
 }
 
 // executeOrGuess runs the command that args name, or else the one that they are a guess for, if that only reads.

@@ -2,7 +2,8 @@ package cmdline
 
 import (
 	"fmt"
-	"sync/atomic"
+	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 )
@@ -13,20 +14,11 @@ type Completer = cobra.CompletionFunc
 // NoFiles disables the shell's file name completion. Every Completer in this package returns it.
 const NoFiles = cobra.ShellCompDirectiveNoFileComp
 
-// completingBuilds counts the calls of [WithCompleters] that are running.
-var completingBuilds atomic.Int32
-
-// WithCompleters builds a command tree whose flags have their completers. Cobra keeps those in a global map, and with them the whole
-// tree, so a process that builds a tree for each command, as the shell does, must leave them out unless it is completing.
-func WithCompleters(build func() *cobra.Command) *cobra.Command {
-	completingBuilds.Add(1)
-	defer completingBuilds.Add(-1)
-	return build()
-}
-
-// CompleteFlag gives a flag its completer, if the tree is built by [WithCompleters].
+// CompleteFlag gives a flag its completer, if the process was started for a completion. Cobra keeps completers in a global map, and with
+// them their whole command tree, so a process that builds a tree for each command, as the shell does, would never free one.
 func CompleteFlag(cmd *cobra.Command, flag string, c Completer) {
-	if completingBuilds.Load() == 0 {
+	isCompleting := slices.Contains(os.Args, cobra.ShellCompRequestCmd) || slices.Contains(os.Args, cobra.ShellCompNoDescRequestCmd)
+	if !isCompleting {
 		return
 	}
 	if err := cmd.RegisterFlagCompletionFunc(flag, c); err != nil {

@@ -1,15 +1,15 @@
 package shellcmd
 
 import (
-	"bytes"
 	"context"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 )
@@ -112,17 +112,18 @@ func (s *shell) completions(before, prefix string) []string {
 			return names
 		}
 	}
-	// Use the shell completions of the barnabas commands.
-	var out bytes.Buffer
-	root := cmdline.WithCompleters(s.newRoot)
-	root.SetArgs(append(append([]string{"__complete"}, words...), prefix))
-	root.SetOut(&out)
-	root.SetErr(new(bytes.Buffer))
-	if root.ExecuteContext(ctx) == nil {
-		for line := range strings.Lines(out.String()) {
-			if name, _, _ := strings.Cut(strings.TrimSpace(line), "\t"); name != "" && name[0] != ':' {
-				names = append(names, name)
-			}
+	return append(names, commandCompletions(ctx, append(words, prefix))...)
+}
+
+// commandCompletions asks a process of its own for the completions of the last word, as the user's shell would.
+func commandCompletions(ctx context.Context, words []string) (names []string) {
+	out, err := exec.CommandContext(ctx, os.Args[0], append([]string{cobra.ShellCompNoDescRequestCmd}, words...)...).Output()
+	if err != nil {
+		return nil
+	}
+	for line := range strings.Lines(string(out)) {
+		if name := strings.TrimSpace(line); name != "" && name[0] != ':' {
+			names = append(names, name)
 		}
 	}
 	return names
