@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/node/portreport"
 	"github.com/barnabas-log/barnabas/internal/schema/registry"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/oauth"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
@@ -22,7 +23,8 @@ func (b *Broker) registerConsole(g *gateway.Gateway) *console.Console {
 	o := console.Options{
 		ReadOnly: b.config.HTTPAPI.ConsoleReadOnly, Node: b.NodeID(), Traffic: b.traffic, DiskIO: b.diskIO, History: &b.chartHistory,
 		Events: b.recentEvents, SeesAllNames: b.api.SeesAllNames, Permits: b.api.Permits, TopicOfSubject: registry.TopicOf,
-		Registry: b.schemaClient, Connect: console.Connect{Worker: b.connectWorker, IsAdministrator: b.api.IsAdministrator},
+		Registry: func(_ context.Context, c *gateway.Caller) (*serde.Registry, error) { return b.schemaClient(c), nil },
+		Connect:  console.Connect{Worker: b.connectWorker, IsAdministrator: b.api.IsAdministrator},
 	}
 	if b.config.HTTPAPI.ExternalURL == nil { // That URL names the cluster better, because it is the same on all nodes.
 		o.ClusterName = b.clientAddress

@@ -3,6 +3,7 @@ package consolecmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -11,7 +12,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
-	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/connect/worker"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
@@ -69,17 +69,14 @@ func describe(clusters []*connect.Flags) string {
 // optionsFor returns the options of one cluster's pages. Whatever belongs to a cluster must come from c, and not from the command's
 // own flags, so that it never reaches another cluster. It must not connect, because the cluster may be down.
 func (f *flags) optionsFor(cmd *cobra.Command, c *connect.Flags) (console.Options, error) {
+	registry, err := registryOf(cmd, c)
+	if err != nil {
+		return console.Options{}, err
+	}
 	options := console.Options{
 		ClusterName: func() string { return cmp.Or(c.ClusterName, c.Brokers[0]) },
 		ReadOnly:    f.readOnly || c.CheckWritable() != nil,
-	}
-	if c.Registry != "" {
-		registry, err := serde.New(c.Registry, c.Timeout)
-		if err != nil {
-			return options, misuse.Errorf("the address of the schema registry: %w", err)
-		}
-		registry.Warn = func(warning string) { cmd.PrintErrln("barnabas: warning:", warning) }
-		options.Registry = func(*gateway.Caller) *serde.Registry { return registry }
+		Registry:    registry,
 	}
 
 	client, err := c.OpenConnectWorker()
@@ -87,9 +84,48 @@ func (f *flags) optionsFor(cmd *cobra.Command, c *connect.Flags) (console.Option
 	return options, err
 }
 
+// registryOf returns [console.Options.Registry] for the registry that the other commands use with the same flags.
+func registryOf(cmd *cobra.Command, c *connect.Flags) (func(context.Context, *gateway.Caller) (*serde.Registry, error), error) {
+	warn := func(warning string) { cmd.PrintErrln("barnabas: warning:", warning) }
+	switch c.Registry {
+	case connect.NoRegistry:
+		return nil, nil
+	case "":
+		return func(ctx context.Context, caller *gateway.Caller) (*serde.Registry, error) {
+			builtIn, err := c.BuiltInRegistry(ctx, caller.Cluster())
+			if errors.Is(err, connect.ErrNoRegistry) {
+				return nil, nil
+			}
+			if err != nil {
+				return nil, err
+			}
+			builtIn.Warn = warn
+			return builtIn, nil
+		}, nil
+	}
+
+	external, err := c.OpenRegistry(cmd.Context(), nil) // Only the built-in one needs the brokers.
+	if err != nil {
+		return nil, err
+	}
+	external.Warn = warn
+	return func(context.Context, *gateway.Caller) (*serde.Registry, error) { return external, nil }, nil
+}
+
 // hasCredentials reports whether the console could do more than a visitor who connects to the cluster, the registry or Connect directly.
 func hasCredentials(c *connect.Flags) bool {
 	hasCertificate := c.Conn.TLS != nil && (len(c.Conn.TLS.Certificates) > 0 || c.Conn.TLS.GetClientCertificate != nil)
 	hasWorkerLogin := c.Resolved != nil && c.Resolved.Connect.HasCredentials()
-	return c.Conn.SASL != nil || hasCertificate || strings.Contains(c.Registry, "@") || hasWorkerLogin
+	return c.Conn.SASL != nil || hasCertificate || hasRegistryLogin(c) || hasWorkerLogin
+}
+
+func hasRegistryLogin(c *connect.Flags) bool {
+	if strings.Contains(c.Registry, "@") {
+		return true
+	}
+	if c.Resolved == nil {
+		return false
+	}
+	hasCertificate := c.Resolved.RegistryTLS != nil && c.Resolved.RegistryTLS.Cert != ""
+	return hasCertificate || c.Resolved.RegistryBearer != nil
 }

@@ -63,6 +63,8 @@ func TestCredentialsServeOnlyTheBrowserWithThePrintedURL(t *testing.T) {
 	check("a local proxy", password, "/kafka", "", http.StatusForbidden)
 	check("a certificate", connect.Flags{Conn: conn.Options{TLS: &tls.Config{Certificates: make([]tls.Certificate, 1)}}}, "", "", http.StatusForbidden)
 	check("the registry's password", connect.Flags{Registry: "http://admin:secret@localhost:8081"}, "", "", http.StatusForbidden)
+	registryCertificate := &clientconfig.Settings{RegistryTLS: &clientconfig.Settings{Cert: "client.pem"}}
+	check("the registry's certificate", connect.Flags{Resolved: registryCertificate}, "", "", http.StatusForbidden)
 	worker := &clientconfig.Settings{Connect: clientconfig.Connect{URL: "http://localhost:8083", User: "ops"}}
 	check("a Connect worker's password", connect.Flags{Resolved: worker}, "", "", http.StatusForbidden)
 	check("no credentials", connect.Flags{Conn: conn.Options{TLS: new(tls.Config)}}, "", "", http.StatusOK)

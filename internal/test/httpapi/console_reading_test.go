@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"html"
@@ -232,7 +233,7 @@ func TestConsoleProducesWithoutAReadableRegistry(t *testing.T) {
 	must(t, err)
 
 	for name, options := range map[string]console.Options{
-		"no registry": {}, "no rights": {Registry: func(*gateway.Caller) *serde.Registry { return registry }},
+		"no registry": {}, "no rights": {Registry: func(context.Context, *gateway.Caller) (*serde.Registry, error) { return registry, nil }},
 	} {
 		standalone := gateway.New(gateway.Options{Backend: remoteBackend{address: c.nodes[0].Bound()[0].Addr.String()}, Log: slog.New(slog.DiscardHandler)})
 		defer standalone.Close()

@@ -33,10 +33,11 @@ func (r *request) undoChange() error {
 	} else if err != nil {
 		return err
 	}
-	target := undo.Target{Admin: r.writer()}
-	if r.opts.Registry != nil {
-		target.Registry = r.opts.Registry(r.caller)
+	registry, err := r.registry()
+	if err != nil {
+		return err
 	}
+	target := undo.Target{Admin: r.writer(), Registry: registry}
 	plan, err := undo.NewPlan(r.ctx, target, entries)
 	switch {
 	case err != nil:

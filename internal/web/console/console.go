@@ -27,8 +27,8 @@ type Options struct {
 	ClusterName func() string
 	// ReadOnly rejects all changes, and hides their controls.
 	ReadOnly bool
-	// Registry returns a schema registry client for one request. It is nil if there is no schema registry.
-	Registry func(*gateway.Caller) *serde.Registry
+	// Registry returns a schema registry client for one request. It or its result is nil if there is no schema registry.
+	Registry func(context.Context, *gateway.Caller) (*serde.Registry, error)
 	// Traffic returns the counters of Node, which hosts the console. It is nil outside a broker.
 	Traffic func() Traffic
 	Node    model.NodeID

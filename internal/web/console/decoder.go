@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"sync"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
@@ -13,12 +14,8 @@ import (
 
 // view returns the view of one request, with no encodings chosen.
 func (r *request) view() *recordview.View {
-	var registry *serde.Registry
-	if r.opts.Registry != nil {
-		registry = r.opts.Registry(r.caller)
-	}
 	return &recordview.View{
-		Registry: func() (*serde.Registry, error) { return registry, nil }, LookupTimeout: nodeTimeout,
+		Registry: sync.OnceValues(r.registry), LookupTimeout: nodeTimeout,
 		Judge: recordview.Judge{Topics: transfer.Topics(r.caller.Cluster())},
 	}
 }

@@ -47,7 +47,9 @@ func (r *request) showProduce() error {
 	if err != nil {
 		return err
 	}
-	tab := produceTab{HasRegistry: r.opts.Registry != nil, Destination: t.Name}
+	registry, err := r.registry()
+	r.warn("whether the topic has a schema", err)
+	tab := produceTab{HasRegistry: registry != nil, Destination: t.Name}
 	original, err := r.original("partition", "offset")
 	if err != nil {
 		return err
@@ -57,17 +59,17 @@ func (r *request) showProduce() error {
 		tab.Headers, tab.HiddenHeaders = splitHeaders(original.Headers)
 		tab.Key.payloadField, tab.Value.payloadField = original.key.payloadField, original.value.payloadField
 	} else if tab.HasRegistry {
-		tab.Key, tab.Value = r.sampleOf(t.Name+"-key"), r.sampleOf(t.Name+"-value")
+		tab.Key, tab.Value = r.sampleOf(registry, t.Name+"-key"), r.sampleOf(registry, t.Name+"-value")
 		tab.Value.Text, _ = indentJSON(tab.Value.Text)
 	}
 	return r.showForm("produce", t.Name+": produce", topicPage[produceTab]{t, tab})
 }
 
 // sampleOf returns what a field starts with. Without a schema that the user may read, that is empty text.
-func (r *request) sampleOf(subject string) sampleField {
+func (r *request) sampleOf(registry *serde.Registry, subject string) sampleField {
 	ctx, cancel := context.WithTimeout(r.ctx, nodeTimeout)
 	defer cancel()
-	codec, err := r.opts.Registry(r.caller).CodecOfVersion(ctx, subject, registryclient.Latest)
+	codec, err := registry.CodecOfVersion(ctx, subject, registryclient.Latest)
 	_, isUnusable := errors.AsType[serde.UnusableError](err)
 	if err != nil && !isUnusable {
 		if e, ok := errors.AsType[*serde.ResponseError](err); !ok || e.Status != http.StatusNotFound && e.Status != http.StatusForbidden {
@@ -159,9 +161,10 @@ func (r *request) encodeField(topic, name string, original *original) ([]byte, e
 		encoded, err = append([]byte{}, text...), original.checkText(name, text)
 	case format == "base64":
 		encoded, err = base64.StdEncoding.AppendDecode([]byte{}, []byte(strings.TrimSpace(text)))
-	case format == "schema" && r.opts.Registry == nil:
-		return nil, errNoRegistry
 	case format == "schema":
+		if _, err := r.requireRegistry(); err != nil {
+			return nil, err
+		}
 		var encode func([]byte) ([]byte, error)
 		v := r.view()
 		v.Input = r.inputForm()

@@ -26,13 +26,30 @@ var errNoRegistry = gateway.Errorf(404, "there is no schema registry: start barn
 
 var compatibilityLevels = []string{"BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE"}
 
+// registry returns a client of the schema registry, or nil if there is none.
+func (r *request) registry() (*serde.Registry, error) {
+	if r.opts.Registry == nil {
+		return nil, nil
+	}
+	return r.opts.Registry(r.http.Context(), r.caller) // A tail or an export outlasts r.ctx.
+}
+
+// requireRegistry is like registry, but fails if there is none.
+func (r *request) requireRegistry() (*serde.Registry, error) {
+	registry, err := r.registry()
+	if err == nil && registry == nil {
+		return nil, errNoRegistry
+	}
+	return registry, err
+}
+
 // callRegistry gives the page the status of the registry's error response.
 func (r *request) callRegistry(call func(*serde.Registry) error) error {
-	if r.opts.Registry == nil {
-		return errNoRegistry
+	registry, err := r.requireRegistry()
+	if err != nil {
+		return err
 	}
-	registry := r.opts.Registry(r.caller)
-	err := call(registry)
+	err = call(registry)
 	if r.hasBuiltInRegistry() { // The client of an external one outlives the request, and would stay stale.
 		r.warnOfRegistry("the latest schemas", registry.Staleness())
 	}
@@ -81,9 +98,10 @@ type subjectsPage struct {
 }
 
 func (r *request) showSubjects() error {
-	page := subjectsPage{HasRegistry: r.opts.Registry != nil}
 	var subjects []string
-	if err := r.callRegistry(func(c *serde.Registry) (err error) { subjects, err = c.Subjects(r.ctx); return err }); err != nil && page.HasRegistry {
+	err := r.callRegistry(func(c *serde.Registry) (err error) { subjects, err = c.Subjects(r.ctx); return err })
+	page := subjectsPage{HasRegistry: !errors.Is(err, errNoRegistry)}
+	if err != nil && page.HasRegistry {
 		return err
 	}
 	slices.Sort(subjects)
@@ -99,10 +117,15 @@ const concurrentSubjects = 10
 
 // latestVersions returns the latest version of each subject that can be read.
 func (r *request) latestVersions(subjects []string) map[string]serde.Schema {
-	registry := r.opts.Registry(r.caller)
+	const what = "the latest versions of some subjects"
+	registry, err := r.requireRegistry()
+	if err != nil {
+		r.warnOfRegistry(what, err)
+		return nil
+	}
 	versions, errs := make([]serde.Schema, len(subjects)), make([]error, len(subjects))
 	parallel.For(concurrentSubjects, len(subjects), func(i int) { errs[i] = registry.ReadVersion(r.ctx, subjects[i], "latest", &versions[i]) })
-	r.warnOfRegistry("the latest versions of some subjects", cmp.Or(errs...))
+	r.warnOfRegistry(what, cmp.Or(errs...))
 
 	latest := map[string]serde.Schema{}
 	for i, v := range versions {
@@ -230,7 +253,10 @@ func (r *request) registerSchema() error {
 // versionsOf returns the version that a registered schema has, and the subject's latest. A registry accepts a schema that it already has
 // without adding a version. Both results are 0 if either cannot be read, for example by a user who may only write.
 func (r *request) versionsOf(subject string, s *serde.Schema) (own, latest int32) {
-	registry := r.opts.Registry(r.caller)
+	registry, err := r.requireRegistry()
+	if err != nil {
+		return 0, 0
+	}
 	found, err1 := registry.Find(r.ctx, subject, s)
 	newest, err2 := registry.Version(r.ctx, subject, registryclient.Latest)
 	if cmp.Or(err1, err2) != nil {
