@@ -126,10 +126,16 @@ func TestAReadableEnvelopeIsNotWrittenAsItIs(t *testing.T) {
 	s := startSiteWithRegistry(t)
 	s.wantFailure("add --readable", readable, "produce", "t")
 	s.wantFailure("add --readable", readable, "produce", "t", "--registry", "none")
+	line := `{"value":` + strings.TrimSpace(readable) + "}\n"
+	s.wantFailure("produce --readable", line, "produce", "t", "--format", "json")
+	s.wantFailure("--readable", line, "produce", "t", "--format", "json", "--registry", "none")
+	const broken = `{"schema":{"type":"struct","fields":[{"field":"d","type":"int"}]},"payload":{"d":"1969-12-31"}}`
+	s.wantFailure("schema of the envelope is not valid", broken, "produce", "t", "--readable")
 	s.run(stored, "produce", "t")
 	s.run(readable, "produce", "t", "--readable")
+	s.run(line, "produce", "t", "--format", "json", "--readable")
 	s.run(readable, "produce", "t", "--encoding", "text")
-	s.wantOutput(stored+stored+readable, "", "consume", "t", "-e")
+	s.wantOutput(stored+stored+stored+readable, "", "consume", "t", "-e")
 }
 
 func TestATableIsCheckedAgainstTheLimitOfANewTopic(t *testing.T) {

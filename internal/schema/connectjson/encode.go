@@ -35,6 +35,10 @@ func (c *Codec) Encode(text, original []byte) ([]byte, error) {
 	s := c.compileOnce(root.Get("schema"))
 	if s == nil {
 		_, err := compile(root.Get("schema"), 0)
+		// No other kind of schema has this type, so it is an envelope that an edit has broken.
+		if kind := root.Get("schema").Get("type"); kind.Kind() == jsonscan.String && string(kind.Text()) == "struct" {
+			return nil, fmt.Errorf("the schema of the envelope is not valid: %w", err)
+		}
 		return nil, fmt.Errorf("%w, and its schema must be valid: %w", ErrNoEnvelope, err)
 	}
 

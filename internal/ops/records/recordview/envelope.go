@@ -93,6 +93,9 @@ func (v *View) StoredText(text []byte) ([]byte, error) {
 	return stored, err
 }
 
+var errReadableEnvelope = errors.New("it is an envelope in the readable form, which Kafka Connect would misread: " +
+	"barnabas produce --readable writes it in the types of its schema")
+
 // IsReadableEnvelope reports whether text is an envelope that Connect would misread, because it is in the readable form.
 func (v *View) IsReadableEnvelope(text []byte) bool {
 	e := v.envelopes.Decode(text)

@@ -245,6 +245,8 @@ func (v *View) encodeBySchema(ctx context.Context, p *serde.Payload, part *Part,
 		return fmt.Errorf("it needs a schema: register one under the subject %s", p.Subject())
 	case part.Stored != nil:
 		p.Data, err = part.encodeAs(JSON, SideOf(*p))
+	case !isSaved && v.Input != serde.Readable && v.IsReadableEnvelope(p.Data):
+		return errReadableEnvelope
 	case !isSaved:
 		p.Data, err = v.StoredText(p.Data)
 		if err == nil && !p.IsKey {
