@@ -96,13 +96,15 @@ func (r *Reader) isPlainNumber(text []byte, types fieldtype.Set) bool {
 	case !jsonscan.IsNumber(text):
 		return false
 	case types.Has(fieldtype.Fraction) && r.DecimalMark != ',':
-		return !r.mayBeGrouped(text)
+		return !r.mayBeGrouped(text, types)
 	}
 	return !slices.ContainsFunc(text, func(c byte) bool { return c == '.' || c > '9' })
 }
 
-func (r *Reader) mayBeGrouped(text []byte) bool {
-	return r.DecimalMark == 0 && r.separator == ';' && groupedNumber.Match(text)
+// mayBeGrouped reports whether the point in a number may be a thousands separator. In a whole number, that is its likelier meaning.
+func (r *Reader) mayBeGrouped(text []byte, types fieldtype.Set) bool {
+	isDoubtful := r.separator == ';' || !types.Has(fieldtype.Fraction)
+	return r.DecimalMark == 0 && isDoubtful && groupedNumber.Match(text)
 }
 
 func (r *Reader) appendNumber(dst, text []byte, types fieldtype.Set) ([]byte, error) {
@@ -120,7 +122,7 @@ func (r *Reader) appendNumber(dst, text []byte, types fieldtype.Set) ([]byte, er
 		return nil, fmt.Errorf("its comma may be a decimal mark or a thousands separator: remove thousands separators, or %s", r.Remedies.DecimalMark)
 	case r.DecimalMark == ',' && bytes.Contains(text, []byte(".")):
 		return nil, errors.New("it has a point, but the decimal mark is a comma: save it without a thousands separator")
-	case r.mayBeGrouped(text):
+	case r.mayBeGrouped(text, types):
 		return nil, fmt.Errorf("its point may be a decimal mark or a thousands separator: remove thousands separators, or %s", r.Remedies.DecimalMark)
 	case isInteger && len(bytes.Trim(fraction, "0")) > 0:
 		return nil, errors.New("it is not a whole number")

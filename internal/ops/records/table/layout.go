@@ -107,7 +107,7 @@ func (r *Reader) planKey() (*member, error) {
 			return nil, r.noSuchColumn(name)
 		}
 		if !isObjectKey(schema, len(r.KeyColumns)) {
-			key = &member{column: column, types: fieldtype.Text}
+			key = &member{column: column, types: r.plainKeyTypes(name)}
 			if schema != nil {
 				key.types = r.typesOf(name, schema)
 			}
@@ -122,6 +122,17 @@ func (r *Reader) planKey() (*member, error) {
 		}
 	}
 	return key, nil
+}
+
+// plainKeyTypes returns the types of a key without a schema. That is the cell's text, unless the value has the column as a number or a
+// boolean. The key is then spelled as in the value, so that 007 and 7 do not give one entity two keys.
+func (r *Reader) plainKeyTypes(column string) fieldtype.Set {
+	const scalars = numbers | fieldtype.Boolean | fieldtype.NonFinite
+	types := r.typesOf(column, r.Schemas.Value, pathOf(column, r.Schemas.Value)...) &^ (fieldtype.Null | fieldtype.Absent)
+	if types == 0 || types&^scalars != 0 {
+		return fieldtype.Text
+	}
+	return types
 }
 
 // isObjectKey reports whether a key from that many fields is an object with their names, and not just the value of one.

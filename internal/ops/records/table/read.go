@@ -93,12 +93,12 @@ func (r *Reader) readKey() (err error) {
 		return nil
 	case r.isNull(r.key):
 		return r.atColumn(slices.Index(r.names, r.KeyColumns[0]), errors.New("the key is missing"))
-	case r.Schemas.Key == nil && !r.key.isObject():
+	case r.Schemas.Key == nil && r.key.types == fieldtype.Text:
 		r.line.Key.Data = r.rows.cells[r.key.column].text
 		return nil
 	}
 	r.keyText, err = r.appendMember(r.keyText[:0], r.key)
-	r.line.Key = recordview.Part{Data: r.keyText, IsJSON: true}
+	r.line.Key = recordview.Part{Data: r.keyText, IsJSON: r.Schemas.Key != nil || r.key.isObject()}
 	return err
 }
 

@@ -80,6 +80,8 @@ func TestFilesAsProgramsSaveThem(t *testing.T) {
 func TestOptionsDecideWhatCellsMean(t *testing.T) {
 	comma := withTypes("a=number")
 	comma.DecimalMark = ','
+	integerKey := withTypes("a=integer")
+	integerKey.KeyColumns = []string{"a"}
 	for _, c := range []struct {
 		file string
 		o    table.Options
@@ -94,6 +96,7 @@ func TestOptionsDecideWhatCellsMean(t *testing.T) {
 		{"a\nx;y\n", table.Options{Separator: ','}, `{"a":"x;y"}`},
 		{"\"2026\",b.c\n1,2\n", table.Options{}, `{"2026":"1","b.c":"2"}`},
 		{"a,b\n007,x\n", table.Options{KeyColumns: []string{"a"}}, `007 {"a":"007","b":"x"}`},
+		{"a,b\n007,x\n", integerKey, `7 {"a":7,"b":"x"}`},
 		{"a,b\n1,x\n", table.Options{KeyColumns: []string{"b", "a"}}, `{"b":"x","a":"1"} {"a":"1","b":"x"}`},
 		{"a,b,c,d\n+007, -.50 ,12.0,\"\"\n", withTypes("a=number,b=number, c=integer,d=number"), `{"a":7,"b":-0.50,"c":12,"d":null}`},
 		{"a,b,c\nt,FALSE,\"[1, {}]\"\n", withTypes("a=boolean,b=boolean,c=json"), `{"a":true,"b":false,"c":[1,{}]}`},
@@ -140,6 +143,7 @@ func TestDoubtfulFilesNameTheirCause(t *testing.T) {
 		{"b\n1\n", number, `no column "a"`},
 		{"a;b\n1,5;x\n", number, `line 2, column "a", value "1,5": its comma may be`},
 		{"a;b\n1.234;x\n", number, "its point may be"},
+		{"a\tb\n25.000\tx\n", withTypes("a=integer"), "its point may be"},
 		{"a\n$5\n", number, "not a number"},
 		{"a\n-\n", number, "not a number"},
 		{"a\n1.23457E+15\n", withTypes("a=integer"), "rounded"},

@@ -278,25 +278,38 @@ func (w *Writer) appendExact(s recordview.Shown) recordview.Encoding {
 	if s.Envelope != nil && !w.envelopes.Restores(s.Text, s.Stored) {
 		s = recordview.Shown{Text: s.Stored, Stored: s.Stored}
 	}
+	if s.Encoding == recordview.MsgPack || !isText(s.Text) {
+		s = s.Unpacked()
+		if !isRestorable(s) {
+			w.scratch = base64.StdEncoding.AppendEncode(w.scratch[:0], s.Stored)
+			w.appendText(w.scratch)
+			return base64Encoding
+		}
+	}
 	switch {
 	case s.Text == nil:
 		return nullEncoding
 	case jsonscan.IsNumber(s.Text):
 		w.row = append(w.row, s.Text...)
-	case isText(s.Text):
-		w.appendText(s.Text)
 	default:
-		if s = s.Unpacked(); s.Encoding == recordview.None || !utf8.Valid(s.Text) {
-			w.scratch = base64.StdEncoding.AppendEncode(w.scratch[:0], s.Stored)
-			w.appendText(w.scratch)
-			return base64Encoding
-		}
 		w.appendText(s.Text)
 	}
 	if s.Encoding == recordview.None {
 		return recordview.Text
 	}
 	return s.Encoding
+}
+
+// isRestorable reports whether an import can restore binary data from the text that shows it.
+func isRestorable(s recordview.Shown) bool {
+	switch s.Encoding {
+	case recordview.None:
+		return false
+	case recordview.MsgPack: // JSON lacks some of its types, such as bytes and times.
+		again, err := s.Encoding.Encode(s.Text, nil)
+		return err == nil && bytes.Equal(again, s.Stored)
+	}
+	return utf8.Valid(s.Text)
 }
 
 func (w *Writer) appendHeader(headers []record.Header, name string) (isFound bool) {

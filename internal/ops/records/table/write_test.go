@@ -136,6 +136,26 @@ func TestEnvelopesOfWholeRecordsComeBackExactly(t *testing.T) {
 	}
 }
 
+func TestMessagePackOfWholeRecordsComesBackExactly(t *testing.T) {
+	for name, stored := range map[string]string{
+		"text":                  "\x81\xa1a\xa1x",
+		"bytes":                 "\x81\xa1a\xc4\x01\xff",
+		"a time":                "\x81\xa2at\xd6\xff\x65\x53\xf1\x00",
+		"a number as a map key": "\x81\x01\xa1x",
+		"a whole float":         "\x81\xa1f\xcb\x40\x00\x00\x00\x00\x00\x00\x00",
+		"a longer integer":      "\x93\xcc\x01\x02\x03",
+	} {
+		file, err := export(table.WholeRecord(), false, cluster.Record{Key: []byte(stored), Value: []byte(stored)})
+		got, _, importErr := importAll(strings.NewReader(file), table.Options{})
+		if err != nil || importErr != nil || string(got[0].Key) != stored || string(got[0].Value) != stored {
+			t.Errorf("%s comes back from %q as %v, %v, %v", name, file, got, err, importErr)
+		}
+		if name == "text" && !strings.Contains(file, "msgpack") {
+			t.Errorf("the table is not readable: %s", file)
+		}
+	}
+}
+
 func TestCellsAreThoseOfTheConsole(t *testing.T) {
 	const value = ` {"a":1,"a":{"b":[null,"x\u00fc",{"c": 2.50}]},"":"empty","0":"zero"} `
 	for _, text := range []string{".value.a", ".value.a.b[0]", ".value.a.b[1]", ".value.a.b[2].c", ".value.a.b[3]", ".value.a.b.c", ".value[0]", `.value[""]`, ".key.a"} {
