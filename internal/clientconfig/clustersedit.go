@@ -191,6 +191,10 @@ func (t *clustersText) endOfContent(s *section) int {
 	for end > s.key.Line && (strings.TrimSpace(t.lines[end-1]) == "" || strings.HasPrefix(t.lines[end-1], "#")) {
 		end--
 	}
+	// An editor puts the sign of a comment before the indentation. Such a line still belongs to the entry above it.
+	for end < s.end && strings.HasPrefix(t.lines[end], "#  ") {
+		end++
+	}
 	return end
 }
 

@@ -32,6 +32,9 @@ func TestEditsChangeOnlyTheirLines(t *testing.T) {
 		"default: 'a # b'  # c\n": "default: new  # c\nclusters:\n" + added,
 		"default: a#b\r\n":        "default: new\r\nclusters:\r\n  new:\r\n    brokers: [b]\r\n",
 
+		"clusters:\n  a:\n    brokers: [a]\n#    read-only: true\n# Usual\n#  in CI\ndefault: a\n": "clusters:\n" +
+			"  a:\n    brokers: [a]\n#    read-only: true\n" + added + "# Usual\n#  in CI\ndefault: new\n",
+
 		"---\nclusters:\n\n    a: {brokers: [a]}   # Ours\n    # b: gone\n\n# Usual\ndefault: a     # or b\n": "---\nclusters:\n\n" +
 			"    a: {brokers: [a]}   # Ours\n    # b: gone\n    new:\n        brokers: [b]\n\n# Usual\ndefault: new     # or b\n",
 	} {
