@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/connect/worker"
+	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/usage"
 	"github.com/barnabas-log/barnabas/internal/web/console"
@@ -69,14 +70,17 @@ func describe(clusters []*connect.Flags) string {
 // optionsFor returns the options of one cluster's pages. Whatever belongs to a cluster must come from c, and not from the command's
 // own flags, so that it never reaches another cluster. It must not connect, because the cluster may be down.
 func (f *flags) optionsFor(cmd *cobra.Command, c *connect.Flags) (console.Options, error) {
-	registry, err := registryOf(cmd, c)
+	openRegistry, err := registryOf(cmd, c)
 	if err != nil {
 		return console.Options{}, err
 	}
 	options := console.Options{
 		ClusterName: func() string { return cmp.Or(c.ClusterName, c.Brokers[0]) },
 		ReadOnly:    f.readOnly || c.CheckWritable() != nil,
-		Registry:    registry,
+		Registry:    openRegistry,
+	}
+	if c.Registry == "" {
+		options.TopicOfSubject = registry.TopicOf
 	}
 
 	client, err := c.OpenConnectWorker()

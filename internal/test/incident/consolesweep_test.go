@@ -66,7 +66,7 @@ func TestConsoleSweep(t *testing.T) {
 					c.effects = pageEffects{}
 				}
 				c.healthy = b.get(c.path)
-				if isMissing := !b.isOnNode && c.healthy.status == http.StatusNotFound; !isMissing { // The command has no counters, events or registry.
+				if isMissing := !b.isOnNode && c.healthy.status == http.StatusNotFound; !isMissing { // The command has no counters or events.
 					c.healthy.wantStatus(http.StatusOK)
 					comparisons = append(comparisons, c)
 				}
