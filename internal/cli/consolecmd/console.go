@@ -63,7 +63,7 @@ URL across restarts, set BARNABAS_CONSOLE_LOGIN to NAME:PASSWORD, which visitors
 	cmd.Flags().StringVar(&f.listen, "listen", "127.0.0.1:9645", "`HOST:PORT` to serve the console on")
 	cmd.Flags().StringVar(&f.externalURL, "external-url", "", "`URL` under which a reverse proxy serves the console, with any path prefix")
 	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "reject all changes")
-	cmd.Flags().StringVar(&f.Settings.Registry, "registry", "", "`URL` of a Confluent-compatible schema registry, or none (default: the cluster's built-in registry)")
+	f.AddRegistryFlag(cmd)
 	return cmd
 }
 

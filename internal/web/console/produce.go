@@ -162,11 +162,13 @@ func (r *request) encodeField(topic, name string, original *original) ([]byte, e
 	case format == "base64":
 		encoded, err = base64.StdEncoding.AppendDecode([]byte{}, []byte(strings.TrimSpace(text)))
 	case format == "schema":
-		if _, err := r.requireRegistry(); err != nil {
-			return nil, err
+		registry, openErr := r.requireRegistry()
+		if openErr != nil {
+			return nil, openErr
 		}
 		var encode func([]byte) ([]byte, error)
 		v := r.view()
+		v.Registry = func() (*serde.Registry, error) { return registry, nil } // Opening it again would cost a request.
 		v.Input = r.inputForm()
 		if encode, err = v.Encoder(r.ctx, topic, sideNamed(name)); err == nil {
 			encoded, err = encode([]byte(text))
