@@ -164,8 +164,9 @@ func (c readComparison) checkRepetitions() (problems []string) {
 	return problems
 }
 
-// randomID matches the id of a topic or a cluster, in which a short name can occur by chance. No name on a site has 22 characters.
-var randomID = regexp.MustCompile(`[\s"=][\w-]{22}[\s",]`)
+// randomID matches the id of a topic or a cluster, in which a short name can occur by chance. Its last character encodes only two bits,
+// which tells it from a name of the same length, such as __share_group_state-12.
+var randomID = regexp.MustCompile(`[\s"=][\w-]{21}[AQgw][\s",]`)
 
 func (c readComparison) checkHiddenNames() (problems []string) {
 	if c.fault != oneTeam {

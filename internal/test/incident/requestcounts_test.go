@@ -130,16 +130,15 @@ func (c *countedConn) Write(b []byte) (int, error) {
 }
 
 func (c *countedConn) count(written []byte) {
-	const sizeBytes = 4
 	c.counter.mu.Lock()
 	defer c.counter.mu.Unlock()
 	c.pending = append(c.pending, written...)
-	for len(c.pending) >= sizeBytes {
-		end := sizeBytes + int(binary.BigEndian.Uint32(c.pending))
+	for len(c.pending) >= wire.FrameSizeBytes {
+		end := wire.FrameSizeBytes + int(binary.BigEndian.Uint32(c.pending))
 		if len(c.pending) < end {
 			return
 		}
-		c.counter.sent[wire.Key(binary.BigEndian.Uint16(c.pending[sizeBytes:]))]++
+		c.counter.sent[wire.Key(binary.BigEndian.Uint16(c.pending[wire.FrameSizeBytes:]))]++
 		c.pending = c.pending[end:]
 	}
 }

@@ -109,8 +109,8 @@ func startSite(t *testing.T, m *simulation.Machines, voters int) *site {
 	eventually.NoError(t, waitTimeout, func() error {
 		q, err := s.admin.Quorum(ctx)
 		// The leader lists a new voter before that one has stored the change.
-		caughtUp := slices.DeleteFunc(q.Voters, func(v admin.QuorumNode) bool { return v.End != q.HighWatermark })
-		return cmp.Or(err, differ("voters that have caught up", len(caughtUp), voters))
+		caughtUp := slices.DeleteFunc(slices.Clone(q.Voters), func(v admin.QuorumNode) bool { return v.End != q.HighWatermark })
+		return cmp.Or(err, differ("voters", len(q.Voters), voters), differ("voters that have caught up", len(caughtUp), voters))
 	})
 	return s
 }
