@@ -2,8 +2,8 @@ package recordfield
 
 import "github.com/barnabas-log/barnabas/internal/schema/jsonscan"
 
-// Find returns the field that [Record.Get] finds, from the parsed key or value. It is for callers that visit every record of a topic,
-// and allocates nothing. The result is absent if there is no such field.
+// Find returns the field of a parsed key or value. It allocates nothing, because some callers visit every record of a topic.
+// The result is absent if there is no such field.
 func (p Path) Find(v jsonscan.Value) jsonscan.Value {
 	for _, s := range p.steps {
 		v = s.find(v)

@@ -38,6 +38,22 @@ func TestGet(t *testing.T) {
 	}
 }
 
+func TestGetFindsTheLastItemOfALongArray(t *testing.T) {
+	p, _ := Parse(".value[20000]")
+	value := "[" + strings.Repeat("0,", 20_000) + "7]"
+	if got, _ := New(nil, []byte(value), nil).Get(p); string(got) != "7" {
+		t.Errorf("%s is %q, want 7", p, got)
+	}
+}
+
+func TestHugeValueIsNotParsed(t *testing.T) {
+	p, _ := Parse(".value[0]")
+	value := "[" + strings.Repeat("0,", maxValues) + "0]"
+	if got, ok := New(nil, []byte(value), nil).Get(p); ok {
+		t.Errorf("%s is %q, want no field", p, got)
+	}
+}
+
 func TestAllListsTheFieldsInOrder(t *testing.T) {
 	var got []string
 	for p, value := range exampleRecord().All() {
