@@ -213,7 +213,7 @@ func (d *Document) quoted(start int) int {
 		return skipString(d.text, start)
 	}
 	for i := start + 1; ; {
-		i = skipPlain(d.text, i)
+		i = SkipPlain(d.text, i)
 		if byteAt(d.text, i) == '"' {
 			return d.add(String, 0, start, i+1)
 		}
@@ -263,7 +263,7 @@ func (d *Document) rewrite(start, i int) int {
 		case r == utf8.RuneError && size == 1:
 			flags |= hasInvalidUTF8
 		}
-		end := skipPlain(d.text, i+size)
+		end := SkipPlain(d.text, i+size)
 		d.unescaped = append(utf8.AppendRune(d.unescaped, r), d.text[i+size:end]...)
 		i = end
 	}

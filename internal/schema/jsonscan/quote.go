@@ -32,11 +32,15 @@ func skipToSpecial(text []byte, i int) int {
 	return i
 }
 
-// skipPlain is like skipToSpecial, but also stops at a byte that is not ASCII.
-func skipPlain(text []byte, i int) int {
+// MarkNotPlain takes eight bytes in little-endian order. It sets the high bit of the first at which [SkipPlain] would stop, and may set
+// that of later ones.
+func MarkNotPlain(word uint64) uint64 { return (markSpecial(word) | word) & highBits }
+
+// SkipPlain returns the position of the next byte that is a quote, a backslash, a control character or not ASCII, or else the end.
+func SkipPlain(text []byte, i int) int {
 	for ; i+8 <= len(text); i += 8 {
 		word := binary.LittleEndian.Uint64(text[i:])
-		if found := (markSpecial(word) | word) & highBits; found != 0 {
+		if found := MarkNotPlain(word); found != 0 {
 			return i + bits.TrailingZeros64(found)/8
 		}
 	}
@@ -64,13 +68,22 @@ const (
 func (e Escapes) AppendString(dst, text []byte) []byte {
 	dst = append(dst, '"')
 	for {
-		plain := skipPlain(text, 0)
+		plain := SkipPlain(text, 0)
 		dst = append(dst, text[:plain]...)
 		if plain == len(text) {
 			return append(dst, '"')
 		}
+		// The first two cases are short paths, for JSON within a string and for text in other alphabets.
 		r, size := utf8.DecodeRune(text[plain:])
-		dst, text = e.appendRune(dst, r), text[plain+size:]
+		switch {
+		case r == '"' || r == '\\':
+			dst = append(dst, '\\', byte(r))
+		case size > 1 && !isSeparator(r):
+			dst = append(dst, text[plain:plain+size]...)
+		default:
+			dst = e.appendRune(dst, r)
+		}
+		text = text[plain+size:]
 	}
 }
 
@@ -83,10 +96,11 @@ func (e Escapes) AppendLatin1(dst, data []byte) []byte {
 	return append(dst, '"')
 }
 
+func isSeparator(r rune) bool { return r == '\u2028' || r == '\u2029' }
+
 func (e Escapes) appendRune(dst []byte, r rune) []byte {
-	isSeparator := r == '\u2028' || r == '\u2029'
 	mustEscape := r < ' ' || r == '"' || r == '\\'
-	wantsEscape := isSeparator && e == Separators
+	wantsEscape := isSeparator(r) && e == Separators
 	if !mustEscape && !wantsEscape {
 		return utf8.AppendRune(dst, r)
 	}

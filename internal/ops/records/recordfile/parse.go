@@ -91,7 +91,7 @@ func (p *parser) savedStart() bool {
 	if !p.skip(`{"topic":"`) {
 		return false
 	}
-	p.at += plainPrefix(p.text[p.at:])
+	p.at = jsonscan.SkipPlain(p.text, p.at)
 	partition, offset, timestamp := p.digitsAfter(`","partition":`), p.digitsAfter(`,"offset":`), p.digitsAfter(`,"timestamp":`)
 	count := p.optionalDigitsAfter(`,"partitionCount":`)
 	kind, check := byPartitioners, p.optionalDigitsAfter(`,"keyFits":`)

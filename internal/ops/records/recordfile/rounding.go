@@ -3,6 +3,8 @@ package recordfile
 import (
 	"bytes"
 	"strconv"
+
+	"github.com/barnabas-log/barnabas/internal/schema/jsonscan"
 )
 
 // Tools such as jq 1.6 and JavaScript read every number as a float64, and so change a 64-bit id even in a line that they only pass on.
@@ -38,7 +40,7 @@ func isDigit(c byte) bool { return c-'0' <= 9 }
 // endOfString returns the position of the closing quote.
 func endOfString(text []byte, at int) int {
 	for ; at < len(text); at++ {
-		at += plainPrefix(text[at:])
+		at = jsonscan.SkipPlain(text, at)
 		if at == len(text) || text[at] == '"' {
 			break
 		}

@@ -146,7 +146,7 @@ func (s *scanner) quoted(want string) []byte {
 	}
 	begin, copied, isASCII := s.at, -1, true // copied is where the string starts in s.unescaped, once it has an escape.
 	for s.err == nil {
-		if s.at += plainPrefix(s.text[s.at:]); s.at == len(s.text) {
+		if s.at = jsonscan.SkipPlain(s.text, s.at); s.at == len(s.text) {
 			s.failAsIncomplete()
 			break
 		}
@@ -186,7 +186,7 @@ func (s *scanner) copyWithQuotes() {
 	text, out := s.text[s.at:], s.unescaped
 	for len(text) > word {
 		w := binary.LittleEndian.Uint64(text)
-		plain := bits.TrailingZeros64(specialBytes(w)) / 8
+		plain := bits.TrailingZeros64(jsonscan.MarkNotPlain(w)) / 8
 		out = binary.LittleEndian.AppendUint64(out, w)
 		out, text = out[:len(out)-word+plain], text[plain:]
 		if plain == word {

@@ -3,14 +3,13 @@ package recordfile
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
-	"math/bits"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
+	"github.com/barnabas-log/barnabas/internal/schema/jsonscan"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
@@ -137,52 +136,5 @@ func appendBase64(dst, data []byte) []byte {
 	return append(base64.StdEncoding.AppendEncode(append(dst, '"'), data), '"')
 }
 
-// appendString appends UTF-8 as a JSON string.
-func appendString(dst, text []byte) []byte {
-	const digits = "0123456789abcdef"
-	dst = append(dst, '"')
-	for {
-		n := plainPrefix(text)
-		if dst = append(dst, text[:n]...); n == len(text) {
-			return append(dst, '"')
-		}
-		c, size := text[n], 1
-		switch {
-		case c == '"' || c == '\\':
-			dst = append(dst, '\\', c)
-		case c >= '\b' && c <= '\r' && c != '\v':
-			dst = append(dst, '\\', "btn-fr"[c-'\b'])
-		case c < ' ':
-			dst = append(dst, '\\', 'u', '0', '0', digits[c>>4], digits[c&15])
-		default:
-			var r rune
-			if r, size = utf8.DecodeRune(text[n:]); r == '\u2028' || r == '\u2029' { // Some programs end a line at these.
-				dst = append(dst, '\\', 'u', '2', '0', '2', digits[r&15])
-			} else {
-				dst = append(dst, text[n:n+size]...)
-			}
-		}
-		text = text[n+size:]
-	}
-}
-
-// plainPrefix returns the number of leading bytes that are ASCII, and that stand for themselves in a JSON string. It tests
-// eight bytes at a time.
-func plainPrefix(text []byte) (n int) {
-	for ; n+8 <= len(text); n += 8 {
-		if special := specialBytes(binary.LittleEndian.Uint64(text[n:])); special != 0 {
-			return n + bits.TrailingZeros64(special)/8
-		}
-	}
-	for n < len(text) && text[n] >= ' ' && text[n] < utf8.RuneSelf && text[n] != '"' && text[n] != '\\' {
-		n++
-	}
-	return n
-}
-
-// specialBytes sets the high bit of the first of eight bytes that is not plain, and may set that of later ones.
-func specialBytes(w uint64) uint64 {
-	const ones, highBits = 0x0101010101010101, 0x8080808080808080
-	// A subtraction sets the high bit of each byte that is smaller than its subtrahend.
-	return (w | (w - ones*' ') | ((w ^ ones*'"') - ones) | ((w ^ ones*'\\') - ones)) & highBits
-}
+// appendString appends UTF-8 as a JSON string. It escapes U+2028 and U+2029, because some programs end a line at those.
+func appendString(dst, text []byte) []byte { return jsonscan.Separators.AppendString(dst, text) }
