@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -177,7 +176,11 @@ func jsonScalar(scalar any) any {
 }
 
 // msgPackStyle is a set of the choices in which encoders differ. The zero value sorts keys, and prefers signed integers.
-type msgPackStyle struct{ keepsOrder, prefersUnsigned bool }
+type msgPackStyle struct {
+	keepsOrder, prefersUnsigned bool
+	// kinds are those of a saved value. A kind is ignored where the user has put a value of another JSON type.
+	kinds map[string]msgPackKind
+}
 
 // msgPackLike encodes JSON in the style that reproduces the original, so that an edit changes nothing else.
 func msgPackLike(text, original []byte) ([]byte, error) {
@@ -185,7 +188,7 @@ func msgPackLike(text, original []byte) ([]byte, error) {
 		return msgPackStyle{}.fromJSON(text)
 	}
 	shown, _ := msgPackToJSON(original) // No style reproduces damaged bytes.
-	for _, style := range []msgPackStyle{{true, true}, {true, false}} {
+	for _, style := range []msgPackStyle{{keepsOrder: true, prefersUnsigned: true}, {keepsOrder: true}} {
 		if again, _ := style.fromJSON(shown); bytes.Equal(again, original) {
 			return style.fromJSON(text)
 		}
@@ -201,31 +204,7 @@ func (s msgPackStyle) fromJSON(text []byte) ([]byte, error) {
 	if !s.keepsOrder {
 		value = jsontree.Sorted(value)
 	}
-	return s.appendValue(nil, value)
-}
-
-func (s msgPackStyle) appendValue(out []byte, value any) (_ []byte, err error) {
-	switch v := value.(type) {
-	case jsontree.Object:
-		out = msgp.AppendMapHeader(out, uint32(len(v)))
-		for _, m := range v {
-			if out, err = s.appendValue(msgp.AppendString(out, m.Name), m.Value); err != nil {
-				return nil, err
-			}
-		}
-		return out, nil
-	case []any:
-		out = msgp.AppendArrayHeader(out, uint32(len(v)))
-		for _, x := range v {
-			if out, err = s.appendValue(out, x); err != nil {
-				return nil, err
-			}
-		}
-		return out, nil
-	case json.Number:
-		return s.appendNumber(out, v.String())
-	}
-	return msgp.AppendIntf(out, value)
+	return s.appendValue(nil, value, make([]byte, 0, maxPathBytes), make([]byte, 0, maxPathBytes))
 }
 
 func (s msgPackStyle) appendNumber(out []byte, number string) ([]byte, error) {

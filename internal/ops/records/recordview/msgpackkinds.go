@@ -137,40 +137,28 @@ func (w *kindWalk) entries(in, path []byte) []byte {
 	return in
 }
 
-// typedMsgPack encodes JSON in its order, and with the kinds of a saved value. A kind is ignored where the user has put a value of
-// another JSON type.
-type typedMsgPack map[string]msgPackKind
-
-func (m typedMsgPack) fromJSON(text []byte) ([]byte, error) {
-	value, err := jsontree.Parse(string(text))
-	if err != nil {
-		return nil, err
-	}
-	return m.appendValue(nil, value, nil, nil)
-}
-
-func (m typedMsgPack) kindAt(exact, general []byte) msgPackKind {
+func (s msgPackStyle) kindAt(exact, general []byte) msgPackKind {
 	for _, path := range [][]byte{exact, general} {
-		if len(path) <= maxPathBytes && m[string(path)] != "" {
-			return m[string(path)]
+		if len(path) <= maxPathBytes && s.kinds[string(path)] != "" {
+			return s.kinds[string(path)]
 		}
 	}
 	return ""
 }
 
 // appendValue gets the value's path in both spellings.
-func (m typedMsgPack) appendValue(out []byte, value any, exact, general []byte) (_ []byte, err error) {
-	kind := m.kindAt(exact, general)
+func (s msgPackStyle) appendValue(out []byte, value any, exact, general []byte) (_ []byte, err error) {
+	kind := s.kindAt(exact, general)
 	switch v := value.(type) {
 	case jsontree.Object:
 		if kind == extensionKind {
 			return appendExtension(out, v)
 		}
-		return m.appendMap(out, v, kind == integerKeys, exact, general)
+		return s.appendMap(out, v, kind == integerKeys, exact, general)
 	case []any:
 		out = msgp.AppendArrayHeader(out, uint32(len(v)))
 		for i := 0; i < len(v) && err == nil; i++ {
-			out, err = m.appendValue(out, v[i], strconv.AppendInt(append(exact, '/'), int64(i), 10), append(general, anyItem...))
+			out, err = s.appendValue(out, v[i], strconv.AppendInt(append(exact, '/'), int64(i), 10), append(general, anyItem...))
 		}
 		return out, err
 	case string:
@@ -179,22 +167,23 @@ func (m typedMsgPack) appendValue(out []byte, value any, exact, general []byte) 
 		if kind == float32Kind || kind == float64Kind {
 			return appendText(out, v.String(), kind)
 		}
+		return s.appendNumber(out, v.String())
 	}
-	return msgPackStyle{prefersUnsigned: true}.appendValue(out, value)
+	return msgp.AppendIntf(out, value)
 }
 
-func (m typedMsgPack) appendMap(out []byte, entries jsontree.Object, hasIntegerKeys bool, exact, general []byte) (_ []byte, err error) {
+func (s msgPackStyle) appendMap(out []byte, entries jsontree.Object, hasIntegerKeys bool, exact, general []byte) (_ []byte, err error) {
 	out = msgp.AppendMapHeader(out, uint32(len(entries)))
 	for _, e := range entries {
 		step := "/" + e.Name
 		if hasIntegerKeys {
-			out, err = msgPackStyle{prefersUnsigned: true}.appendNumber(out, e.Name)
+			out, err = s.appendNumber(out, e.Name)
 			step = anyItem
 		} else {
 			out = msgp.AppendString(out, e.Name)
 		}
 		if err == nil {
-			out, err = m.appendValue(out, e.Value, append(append(exact, '/'), e.Name...), append(general, step...))
+			out, err = s.appendValue(out, e.Value, append(append(exact, '/'), e.Name...), append(general, step...))
 		}
 		if err != nil {
 			return nil, err

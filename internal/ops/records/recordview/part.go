@@ -306,7 +306,7 @@ func (part *Part) encodeAs(e Encoding, side Side) ([]byte, error) {
 	}
 	switch types := part.Types; {
 	case types != nil && e == MsgPack:
-		return typedMsgPack(types.Paths).fromJSON(text)
+		return msgPackStyle{keepsOrder: true, prefersUnsigned: true, kinds: types.Paths}.fromJSON(text)
 	case types != nil && types.Bytes > 0 && (e == Integer || e == Float):
 		return e.encodeFixed(strings.TrimSpace(string(text)), types.Bytes)
 	}
