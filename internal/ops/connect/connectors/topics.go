@@ -169,15 +169,8 @@ func (l *lister) probeTopic(ctx context.Context, t cluster.Topic) (isStatus bool
 }
 
 // ranges returns those of the partitions that have records. The result may have gaps.
-func (l *lister) ranges(ctx context.Context, t cluster.Topic) (ranges []browse.Range, _ error) {
-	partitions := lookup.Partitions(t.Name, lookup.Indexes(t))
-	starts, ends, err := lookup.Ranges(ctx, snapshot.Prompt(l.admin), theStates, partitions)
-	for _, p := range partitions {
-		if start, ok := starts[p]; ok && ends[p] > start {
-			ranges = append(ranges, browse.Range{Partition: p.Index, Start: start, End: ends[p]})
-		}
-	}
-	return ranges, err
+func (l *lister) ranges(ctx context.Context, t cluster.Topic) ([]browse.Range, error) {
+	return browse.StoredRanges(ctx, snapshot.Prompt(l.admin), theStates, lookup.Partitions(t.Name, lookup.Indexes(t)))
 }
 
 // read reads the partitions that are available.

@@ -20,19 +20,13 @@ func SampleLatestBatches(ctx context.Context, a *admin.Client, topic string) (ba
 	if err != nil {
 		return nil, err
 	}
-	partitions := lookup.Partitions(topic, lookup.Indexes(t))
-	starts, ends, err := lookup.Ranges(ctx, a, "the offsets", partitions)
+	ranges, err := StoredRanges(ctx, a, "the offsets", lookup.Partitions(topic, lookup.Indexes(t)))
 	if err != nil {
 		return nil, err
 	}
-	sampled := 0
-	for _, p := range partitions {
-		if ends[p] == starts[p] || sampled == batchSamplePartitions {
-			continue
-		}
-		sampled++
+	for _, r := range ranges[:min(len(ranges), batchSamplePartitions)] {
 		for _, back := range []model.Offset{2, 200, 2000} {
-			b, err := FetchOneBatch(ctx, a.Cluster(), t, p.Index, max(starts[p], ends[p]-back))
+			b, err := FetchOneBatch(ctx, a.Cluster(), t, r.Partition, max(r.Start, r.End-back))
 			if err != nil {
 				return batches, err
 			}

@@ -24,20 +24,13 @@ func (s Source) Newest(ctx context.Context, partitions int32, limit time.Duratio
 	defer cancel()
 	all := lookup.FirstPartitions(s.Topic, int(partitions))
 	a := snapshot.Within(min(snapshot.ResponseLimit, limit/2)).Prompt(admin.New(s.Cluster))
-	starts, _ := a.ListOffsets(ctx, admin.OffsetQuery{Timestamp: lookup.Earliest}, all...)
-	ends, _ := a.ListOffsets(ctx, admin.OffsetQuery{Timestamp: lookup.Latest}, all...)
-
-	var ranges []Range
-	for _, p := range all {
-		if start, hasResponded := starts[p]; hasResponded && ends[p] > start && len(ranges) < sampledPartitions {
-			ranges = append(ranges, Range{Partition: p.Index, Start: start, End: ends[p]})
-		}
-	}
+	ranges, gaps := StoredRanges(ctx, a, "the offsets", all)
+	ranges = ranges[:min(len(ranges), sampledPartitions)]
 	for i, x := range ranges {
 		ranges[i].Start = max(x.Start, x.End-model.Offset(sampledRecords/len(ranges)))
 	}
 	records, isComplete := s.Peek(ctx, ranges, limit)
-	return records, isComplete && len(starts) == len(all) && len(ends) == len(all)
+	return records, isComplete && gaps == nil
 }
 
 // Peek returns copies of the records in some short ranges, as far as it can read them. It reports false if it has run out of time.

@@ -72,6 +72,18 @@ func (s Source) Whole(ctx context.Context, count int) ([]Range, error) {
 	return ranges, cmp.Or(err1, err2)
 }
 
+// StoredRanges returns the range up to the high watermark of each partition that has records. The result may have gaps, which get the
+// name what.
+func StoredRanges(ctx context.Context, a *admin.Client, what string, partitions []model.Partition) (ranges []Range, _ error) {
+	starts, ends, err := lookup.Ranges(ctx, a, what, partitions)
+	for _, p := range partitions {
+		if start, hasResponded := starts[p]; hasResponded && ends[p] > start {
+			ranges = append(ranges, Range{p.Index, start, ends[p]})
+		}
+	}
+	return ranges, err
+}
+
 // Scan calls visit with each record in the ranges, in order within each partition. A range's Start moves past each record that visit
 // has accepted, so the ranges always say what is left. The record is valid only during the call.
 func (s Source) Scan(ctx context.Context, ranges []Range, onDeleted OnDeleted, visit func(*cluster.Record) error) error {

@@ -22,7 +22,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
 	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
-	"github.com/barnabas-log/barnabas/model"
 )
 
 const (
@@ -113,19 +112,16 @@ func (t topicCheck) sample(ctx context.Context) (sample []serde.Payload, _ error
 	if err != nil {
 		return nil, err
 	}
-	partitions := lookup.Partitions(t.Topic, lookup.Indexes(topic))
-	starts, ends, err := lookup.Ranges(ctx, admin.New(t.Cluster), "the records", partitions)
+	stored, err := browse.StoredRanges(ctx, admin.New(t.Cluster), "the records", lookup.Partitions(t.Topic, lookup.Indexes(topic)))
 	if err != nil {
 		return nil, err
 	}
 	var oldest, newest []browse.Range
-	for _, p := range partitions {
-		if start, end := starts[p], ends[p]; end > start && len(newest) < sampledPartitions {
-			middle := max(start, end-model.Offset(sampledRecords))
-			newest = append(newest, browse.Range{Partition: p.Index, Start: middle, End: end})
-			if middle > start {
-				oldest = append(oldest, browse.Range{Partition: p.Index, Start: start, End: min(middle, start+sampledRecords)})
-			}
+	for _, r := range stored[:min(len(stored), sampledPartitions)] {
+		middle := max(r.Start, r.End-sampledRecords)
+		newest = append(newest, browse.Range{Partition: r.Partition, Start: middle, End: r.End})
+		if middle > r.Start {
+			oldest = append(oldest, browse.Range{Partition: r.Partition, Start: r.Start, End: min(middle, r.Start+sampledRecords)})
 		}
 	}
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
@@ -15,7 +14,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/records/browse"
 	"github.com/barnabas-log/barnabas/internal/ops/records/writer"
 	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/record"
 )
 
 const (
@@ -139,8 +137,8 @@ func (x *originals) fill(ctx context.Context, w *window, p model.Partition, offs
 		if size > w.factor*readAheadBytes {
 			return errEnough
 		}
-		kept, n := cloneRecord(r)
-		w.records, size = append(w.records, kept), size+n
+		w.records = append(w.records, new(browse.Clone(*r)))
+		size += memoryOf(r)
 		return nil
 	})
 	w.from, w.until, x.bytes = offset, left[0].Start, x.bytes+size
@@ -150,14 +148,12 @@ func (x *originals) fill(ctx context.Context, w *window, p model.Partition, offs
 	return err
 }
 
-// cloneRecord also returns about how much memory the clone takes.
-func cloneRecord(r *cluster.Record) (clone *cluster.Record, size int) {
+// memoryOf returns about how many bytes a clone of a record takes.
+func memoryOf(r *cluster.Record) int {
 	const overhead = 160
-	clone = &cluster.Record{Offset: r.Offset, Timestamp: r.Timestamp, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
-	size = overhead + len(r.Key) + len(r.Value)
+	size := overhead + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
-		clone.Headers = append(clone.Headers, record.Header{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
 		size += overhead/4 + len(h.Key) + len(h.Value)
 	}
-	return clone, size
+	return size
 }
