@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/records/writer"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/produce"
@@ -23,8 +23,7 @@ import (
 // overrides returns a topic's own settings.
 func (s *site) overrides(topic string) map[string]string {
 	settings := writer.SettingsOf(s.t.Context(), s.client.Cluster(), topic)
-	maps.DeleteFunc(settings, func(_ string, setting admin.Setting) bool { return setting.Source != admin.OfTopic })
-	return settings.Values()
+	return dynconfig.Values(slices.DeleteFunc(settings, func(setting dynconfig.Setting) bool { return !dynconfig.OfTopic(topic).Overrides(setting) }))
 }
 
 // transfers are the ways to make a topic from another one.

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/internal/private/finding"
 	"github.com/barnabas-log/barnabas/internal/private/healthcheck"
@@ -117,17 +118,11 @@ func canonicalValues(described snapshot.Settings) map[string]string {
 
 // unifyRetentionTime replaces log.retention.ms, .minutes and .hours with the one that applies, in milliseconds.
 func unifyRetentionTime(values map[string]string) {
-	key, _ := config.LookupTopicKey("retention.ms")
-	millis := ""
-	for _, s := range key.Synonyms {
-		if n, err := strconv.ParseInt(values[s.Name], 10, 64); err == nil && millis == "" {
-			millis = strconv.FormatInt(max(-1, n*s.Scale), 10)
-		}
-		delete(values, s.Name)
+	if millis, isKnown := lookup.InheritedSetting("retention.ms", values); isKnown {
+		values["log.retention.ms"] = millis
 	}
-	if millis != "" {
-		values[key.Synonyms[0].Name] = millis
-	}
+	delete(values, "log.retention.minutes")
+	delete(values, "log.retention.hours")
 }
 
 func (h *Cluster) compareBrokers(brokers []brokerSettings) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -109,4 +110,19 @@ func AllTopics(ctx context.Context, a *admin.Client) ([]cluster.Topic, error) {
 	}
 	slices.SortFunc(topics, func(a, b cluster.Topic) int { return strings.Compare(a.Name, b.Name) })
 	return topics, err
+}
+
+// InheritedSetting returns the value that a topic gets for a setting from the given settings of a broker, in the topic setting's unit.
+func InheritedSetting(topicKey string, broker map[string]string) (_ string, isKnown bool) {
+	key, _ := config.LookupTopicKey(topicKey)
+	for _, synonym := range key.Synonyms {
+		value, isSet := broker[synonym.Name]
+		if n, err := strconv.ParseInt(value, 10, 64); err == nil {
+			return strconv.FormatInt(max(n*synonym.Scale, -1), 10), true // A negative limit is -1, whatever its unit.
+		}
+		if isSet {
+			return value, true
+		}
+	}
+	return "", false
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/records/browse"
 	"github.com/barnabas-log/barnabas/internal/ops/records/writer"
@@ -49,8 +50,8 @@ func ensureProgressTopic(ctx context.Context, m *cluster.Map, name string) error
 	if err != nil {
 		return err
 	}
-	if policy, ok := writer.SettingsOf(ctx, m, name)["cleanup.policy"]; ok && *policy.Value != "compact" {
-		return fmt.Errorf("it has cleanup.policy=%s, and would forget what was sent: want compact", *policy.Value)
+	if policy, ok := dynconfig.Values(writer.SettingsOf(ctx, m, name))["cleanup.policy"]; ok && policy != "compact" {
+		return fmt.Errorf("it has cleanup.policy=%s, and would forget what was sent: want compact", policy)
 	}
 	return nil
 }

@@ -90,7 +90,7 @@ func (s *Save) countPartitions(ctx context.Context, r *cluster.Record) error {
 
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
-	saved := &recordfile.SavedTopic{Name: r.Topic, Partitions: s.lastCount, Settings: writer.SettingsOf(ctx, s.cluster, r.Topic).Overrides()}
+	saved := &recordfile.SavedTopic{Name: r.Topic, Partitions: s.lastCount, Settings: writer.Overrides(writer.SettingsOf(ctx, s.cluster, r.Topic))}
 	if s.setsApart || len(saved.Settings) > 0 {
 		s.pending = append(s.pending, &recordfile.Definition{Topic: saved})
 	}

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -35,9 +35,10 @@ func TestLimitsRejectOnlyWhatABrokerWould(t *testing.T) {
 
 // Kafka reports the retention from log.retention.hours=2160 as a default.
 func TestTargetGetsAnInheritedRetention(t *testing.T) {
-	got := Settings{
-		"retention.ms": {Value: new("7776000000"), Source: admin.OfDefault}, "cleanup.policy": {Value: new("delete"), Source: admin.OfDefault},
-	}.Overrides()
+	got := Overrides([]dynconfig.Setting{
+		{Key: "retention.ms", Value: new("7776000000"), Source: dynconfig.SourceDefault},
+		{Key: "cleanup.policy", Value: new("delete"), Source: dynconfig.SourceDefault},
+	})
 	if !maps.Equal(got, map[string]string{"retention.ms": "7776000000"}) {
 		t.Errorf("got %v", got)
 	}

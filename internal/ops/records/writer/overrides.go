@@ -11,19 +11,23 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 // Overrides returns what makes a new topic behave like this one. Besides the topic's own settings, those are the inherited ones
 // without which it would reject or delete the records. Kafka reports a retention from log.retention.hours as a default, so the value decides.
-func (s Settings) Overrides() map[string]string {
+func Overrides(settings []dynconfig.Setting) map[string]string {
 	overrides := map[string]string{}
-	for name, setting := range s {
-		key, _ := config.LookupTopicKey(name)
-		isEssential := name == "cleanup.policy" || name == "max.message.bytes" || name == "retention.ms"
-		if setting.Source == admin.OfTopic || isEssential && (setting.Source != admin.OfDefault || *setting.Value != key.Default) {
-			overrides[name] = *setting.Value
+	for _, s := range settings {
+		if s.Value == nil {
+			continue
+		}
+		key, _ := config.LookupTopicKey(s.Key)
+		isEssential := s.Key == "cleanup.policy" || s.Key == "max.message.bytes" || s.Key == "retention.ms"
+		if s.Source == dynconfig.Topic.Word || isEssential && (s.Source != dynconfig.SourceDefault || *s.Value != key.Default) {
+			overrides[s.Key] = *s.Value
 		}
 	}
 	return overrides
@@ -40,7 +44,7 @@ func (w *Writer) readOriginSettings(ctx context.Context) {
 	switch origin := w.facts.Origin; {
 	case origin != nil:
 		if settings := SettingsOf(ctx, origin.Cluster, origin.Topic); len(settings) > 0 {
-			w.origin = originSettings{settings.Overrides(), settings.Values()}
+			w.origin = originSettings{Overrides(settings), dynconfig.Values(settings)}
 		}
 	case w.survey.settings != nil && w.Declared == nil:
 		w.origin = originSettings{w.survey.settings, map[string]string{"retention.ms": defaultRetention()}}
@@ -63,7 +67,7 @@ func belongsToOrigin(name string) bool {
 // that if the new topic has fewer replicas, which is known only once it exists.
 func isDeferred(name, value string) bool {
 	switch name {
-	case "message.timestamp.before.max.ms", "message.timestamp.difference.max.ms", "key.schema.validation", "value.schema.validation", minISR:
+	case "message.timestamp.before.max.ms", "message.timestamp.difference.max.ms", "key.schema.validation", "value.schema.validation", dynconfig.MinISRKey:
 		return true
 	case "max.message.bytes": // The origin's batches may have been compressed.
 		key, _ := config.LookupTopicKey(name)
@@ -73,8 +77,6 @@ func isDeferred(name, value string) bool {
 	}
 	return name == "message.timestamp.type" && value == "LogAppendTime"
 }
-
-const minISR = "min.insync.replicas"
 
 // planOverrides divides the origin's overrides among the new topic, [Writer.Deferred], and a warning.
 func (w *Writer) planOverrides(ctx context.Context, want *admin.NewTopic) {
@@ -135,17 +137,17 @@ func (w *Writer) dropRejected(ctx context.Context, want *admin.NewTopic) {
 
 // settleMinISR applies the origin's min.insync.replicas to a topic that has just been created, if that has enough replicas.
 func (w *Writer) settleMinISR(ctx context.Context) {
-	value, isWanted := w.Deferred[minISR]
+	value, isWanted := w.Deferred[dynconfig.MinISRKey]
 	if !isWanted {
 		return
 	}
-	delete(w.Deferred, minISR)
+	delete(w.Deferred, dynconfig.MinISRKey)
 	wanted, _ := strconv.Atoi(value) // The broker rejects anything else.
 	switch replicas := len(w.target.Partitions[0].Replicas); {
 	case wanted > replicas:
-		w.warn("%s does not get %s=%s, because it has only %s", w.Topic, minISR, value, phrase.Count(replicas, "replica"))
-	case w.TargetSettings(ctx)[minISR] != value:
-		w.setOverrides(ctx, map[string]string{minISR: value})
+		w.warn("%s does not get %s=%s, because it has only %s", w.Topic, dynconfig.MinISRKey, value, phrase.Count(replicas, "replica"))
+	case w.TargetSettings(ctx)[dynconfig.MinISRKey] != value:
+		w.setOverrides(ctx, map[string]string{dynconfig.MinISRKey: value})
 	}
 }
 

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strconv"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -231,7 +232,8 @@ func (w *Writer) TargetSettings(ctx context.Context) map[string]string {
 	}
 	if t.exists {
 		if t.rights = rightsOn(ctx, w.Cluster, w.Topic); !t.rights.lacks(admin.ACLOperationDescribeConfigs) {
-			maps.Copy(t.settings, describeSettings(ctx, a, admin.Resource{Kind: admin.TopicResource, Name: w.Topic}).Values())
+			described, _ := dynconfig.Describe(ctx, a, dynconfig.OfTopic(w.Topic), dynconfig.DescribeOptions{})
+			maps.Copy(t.settings, dynconfig.Values(described))
 		}
 	}
 	return t.settings
@@ -241,26 +243,17 @@ func (w *Writer) TargetSettings(ctx context.Context) map[string]string {
 func (w *Writer) defaultSettings(ctx context.Context) map[string]string {
 	var broker map[string]string
 	if nodes, _ := w.Cluster.Nodes(ctx); len(nodes) > 0 {
-		a := snapshot.Prompt(admin.New(w.Cluster))
-		broker = describeSettings(ctx, a, admin.Resource{Kind: admin.BrokerResource, Name: fmt.Sprintf("%d", nodes[0].ID)}).Values()
+		broker = dynconfig.BrokerValues(ctx, snapshot.Prompt(admin.New(w.Cluster)), nodes[0].ID)
 	}
-	settings := map[string]string{"max.message.bytes": broker["message.max.bytes"]}
-	for _, name := range []string{"cleanup.policy", "message.timestamp.type", "message.timestamp.before.max.ms", "message.timestamp.after.max.ms"} {
-		if value, isKnown := broker["log."+name]; isKnown {
+	names := []string{"max.message.bytes", "cleanup.policy", "message.timestamp.type", "message.timestamp.before.max.ms", "message.timestamp.after.max.ms"}
+	settings := map[string]string{}
+	if w.target.plan != nil { // Otherwise its retention can be changed only once it exists.
+		settings["retention.ms"] = defaultRetention()
+		names = append(names, "retention.ms")
+	}
+	for _, name := range names {
+		if value, isKnown := lookup.InheritedSetting(name, broker); isKnown {
 			settings[name] = value
-		}
-	}
-	if w.target.plan == nil { // Its retention can be changed only once it exists.
-		return settings
-	}
-
-	settings["retention.ms"] = defaultRetention()
-	for _, unit := range []struct {
-		name   string
-		millis int64
-	}{{"hours", 3_600_000}, {"minutes", 60_000}, {"ms", 1}} {
-		if n, err := strconv.ParseInt(broker["log.retention."+unit.name], 10, 64); err == nil {
-			settings["retention.ms"] = fmt.Sprint(max(n*unit.millis, -1))
 		}
 	}
 	return settings

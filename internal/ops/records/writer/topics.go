@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/wire"
@@ -66,33 +67,11 @@ func (r rights) lacks(operation admin.ACLOperation) bool {
 	return r&(1<<admin.ACLOperationDescribe) != 0 && r&(1<<operation) == 0
 }
 
-// Settings are those of a topic or broker that have a value. There are none if the caller may not read them.
-type Settings map[string]admin.Setting
-
-// SettingsOf returns the settings of a topic.
-func SettingsOf(ctx context.Context, m *cluster.Map, topic string) Settings {
+// SettingsOf returns the settings of a topic. There are none if the caller may not read them.
+func SettingsOf(ctx context.Context, m *cluster.Map, topic string) []dynconfig.Setting {
 	if rightsOn(ctx, m, topic).lacks(admin.ACLOperationDescribeConfigs) {
 		return nil
 	}
-	return describeSettings(ctx, admin.New(m).Once(), admin.Resource{Kind: admin.TopicResource, Name: topic})
-}
-
-func describeSettings(ctx context.Context, a *admin.Client, resource admin.Resource) Settings {
-	found := Settings{}
-	all, _ := a.DescribeConfigs(ctx, []admin.Resource{resource})
-	for _, s := range all[resource] {
-		if s.Value != nil {
-			found[s.Name] = s
-		}
-	}
-	return found
-}
-
-// Values returns the value of each setting.
-func (s Settings) Values() map[string]string {
-	values := map[string]string{}
-	for name, setting := range s {
-		values[name] = *setting.Value
-	}
-	return values
+	settings, _ := dynconfig.Describe(ctx, admin.New(m).Once(), dynconfig.OfTopic(topic), dynconfig.DescribeOptions{})
+	return settings
 }
