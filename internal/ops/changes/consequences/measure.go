@@ -111,7 +111,7 @@ func (c *Cluster) findLogs(ctx context.Context, names []string) (logs []*partiti
 
 func (c *Cluster) readSettings(ctx context.Context, topics map[string]*topicState) {
 	resources := dynconfig.Topic.Named(slices.Collect(maps.Keys(topics)))
-	found, err := c.reader.DescribeConfigsInDetail(ctx, resources, admin.DescribeOptions{Names: append(retentionKeys(), tieredKey)})
+	found, err := c.reader.DescribeConfigsInDetail(ctx, resources, admin.DescribeOptions{Names: retentionKeys()})
 	c.noteOutage("the settings", err)
 
 	for name, t := range topics {
@@ -129,7 +129,7 @@ func (c *Cluster) readLogs(ctx context.Context, logs []*partitionLog) {
 		return
 	}
 	var sizing sync.WaitGroup
-	sizing.Go(func() { c.readLocalSizes(ctx) })
+	sizing.Go(func() { c.readSizes(ctx) })
 	starts, ends, err := lookup.Ranges(ctx, c.reader, "the records", idsOf(logs))
 	c.noteOutage("the records", err)
 	sizing.Wait()
@@ -148,7 +148,6 @@ func (c *Cluster) readLogs(ctx context.Context, logs []*partitionLog) {
 		l.start, l.stored, l.cut, l.end, l.bytes = start, start, start, end, bytes
 	}
 	c.readStoredStarts(ctx, logs)
-	c.addRemoteSizes(ctx, logs)
 }
 
 func idsOf(logs []*partitionLog) []model.Partition {
@@ -159,41 +158,16 @@ func idsOf(logs []*partitionLog) []model.Partition {
 	return ids
 }
 
-// readLocalSizes takes the largest replica of each partition.
-func (c *Cluster) readLocalSizes(ctx context.Context) {
+// readSizes takes the largest replica of each partition, or its size in remote storage if that is larger.
+func (c *Cluster) readSizes(ctx context.Context) {
 	if c.sizes != nil {
 		return
 	}
-	nodes, err := c.reader.LogDirs(ctx)
-	c.sizes, c.sizesErr = map[model.Partition]int64{}, err
-	for _, d := range slices.Concat(slices.Collect(maps.Values(nodes))...) {
-		for p, bytes := range d.Bytes {
-			c.sizes[p] = max(c.sizes[p], bytes)
-		}
-	}
-}
-
-// addRemoteSizes takes the size in remote storage where that is larger. It asks only the leaders that have responded.
-func (c *Cluster) addRemoteSizes(ctx context.Context, logs []*partitionLog) {
-	tiered := map[string]map[int32]*partitionLog{}
-	for _, l := range logs {
-		if l.isUnknown || !isTrue(l.topic.values[tieredKey]) {
-			continue
-		}
-		if tiered[l.id.Topic] == nil {
-			tiered[l.id.Topic] = map[int32]*partitionLog{}
-		}
-		tiered[l.id.Topic][l.id.Index] = l
-	}
-
-	for name, known := range tiered {
-		t, _ := c.reader.Cluster().Topic(ctx, name) // After an error it has no partitions.
-		t.Partitions = slices.DeleteFunc(slices.Clone(t.Partitions), func(p cluster.Partition) bool { return known[p.Index] == nil })
-		sizes := lookup.RemoteSizes(ctx, c.reader.Cluster(), t)
-		for index, l := range known {
-			l.bytes = max(l.bytes, sizes[index])
-		}
-	}
+	dirs := snapshot.ReadLiveLogDirs(ctx, c.reader.Cluster(), snapshot.Replicas{All: true, WithRemoteSizes: true}, nil)
+	c.sizes, c.sizesErr = map[model.Partition]int64{}, dirs.Err()
+	dirs.EachReplica(func(r snapshot.Replica) {
+		c.sizes[r.Partition] = max(c.sizes[r.Partition], r.LocalBytes, r.RemoteBytes)
+	})
 }
 
 // fixedNodes is a cluster that looks up its live nodes only once.
