@@ -101,7 +101,7 @@ type Node struct {
 	Maintenance *time.Time `json:"maintenance,omitempty"`
 	// LogDirs is empty if the broker is fenced, or it or the controller does not report directories.
 	LogDirs []nodereport.LogDir `json:"logDirs,omitempty"`
-	// Version is empty if LogDirs is, and for releases before 0.7.0.
+	// Version is empty if LogDirs is.
 	Version string `json:"version,omitempty"`
 	// RemoteStorage is nil if the node has neither tiered partitions nor backups, or is fenced.
 	RemoteStorage *nodereport.RemoteStorage `json:"remoteStorage,omitempty"`

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,8 +14,8 @@ import (
 func (h *Cluster) MixedVersions() string {
 	brokers := map[string][]string{}
 	for _, n := range h.Nodes {
-		if version := cmp.Or(n.Version, "0.6.0 or earlier"); len(n.LogDirs) > 0 {
-			brokers[version] = append(brokers[version], fmt.Sprint(n.ID))
+		if n.Version != "" {
+			brokers[n.Version] = append(brokers[n.Version], fmt.Sprint(n.ID))
 		}
 	}
 	var parts []string

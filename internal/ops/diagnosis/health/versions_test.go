@@ -8,9 +8,9 @@ import (
 )
 
 func TestMixedVersions(t *testing.T) {
-	for first, want := range map[string]string{"0.7.0": "", "": "Brokers run different versions: 0.6.0 or earlier on 1; 0.7.0 on 2, 3."} {
+	for first, want := range map[string]string{"0.14.0": "", "0.13.0": "Brokers run different versions: 0.13.0 on 1; 0.14.0 on 2, 3."} {
 		h := &Cluster{Nodes: []*Node{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}}} // The last one does not report.
-		for i, version := range []string{first, "0.7.0", "0.7.0"} {
+		for i, version := range []string{first, "0.14.0", "0.14.0"} {
 			h.attachLogDirs([]wire.DescribeQuorumResponseLogDirReport{{NodeID: int32(i + 1), Report: nodereport.EncodeLogDirs([]nodereport.LogDir{{Version: version}})}})
 		}
 		if got := h.MixedVersions(); got != want {

@@ -28,7 +28,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
-	"github.com/barnabas-log/barnabas/internal/private/nodereport"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -151,13 +150,6 @@ func read(ctx context.Context, a *admin.Client, needs snapshot.Needs) (_ *Layout
 	}
 
 	c := l.survey.Cluster
-	if l.survey.Balancer == nil { // An earlier release reports full and stalled disks in another way.
-		for id, unwritable := range unwritableNodes(taken.Controller.Quorum, l.Nodes) {
-			if n := c.Node(id); n != nil {
-				n.Unwritable = unwritable
-			}
-		}
-	}
 	l.byID = make(map[model.Partition]*planner.Partition, len(c.Partitions))
 	for i := range c.Partitions {
 		p := &c.Partitions[i]
@@ -171,21 +163,6 @@ func read(ctx context.Context, a *admin.Client, needs snapshot.Needs) (_ *Layout
 func (l *Layout) isDown(id model.NodeID) bool {
 	n := l.survey.Cluster.Node(id)
 	return n == nil || n.Down
-}
-
-// unwritableNodes returns the brokers whose log directories are all full, stalled or offline. New replicas would never catch
-// up there. If the controller does not report directories, no broker is excluded.
-func unwritableNodes(quorum *snapshot.Quorum, nodes []*health.Node) map[model.NodeID]bool {
-	if quorum == nil {
-		return nil
-	}
-	h := &health.Cluster{Nodes: slices.Clone(nodes)}
-	h.AttachQuorum(quorum)
-	unwritable := map[model.NodeID]bool{}
-	for _, n := range nodes {
-		unwritable[n.ID] = len(n.LogDirs) > 0 && !slices.ContainsFunc(n.LogDirs, func(d nodereport.LogDir) bool { return d.State == nodereport.DirOnline })
-	}
-	return unwritable
 }
 
 // countReplicas asks the controller how many replicas a node has, and how many of them belong to topics that the
