@@ -8,7 +8,6 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
-	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/health"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/model"
@@ -219,27 +218,19 @@ type drainWatch struct {
 }
 
 func (w *drainWatch) check(ctx context.Context, a *admin.Client) error {
-	isListed, err := w.isListedBy(ctx, a.Cluster())
+	drained, err := drainedNodes(ctx, a.Cluster())
 	if err != nil {
 		return err
 	}
-	if isListed || !w.wasListed {
+	if isListed := slices.Contains(drained, w.node); isListed || !w.wasListed {
 		w.wasListed = isListed
 		return nil
 	}
 
 	// This response may come from another broker than the last one, which has yet to learn of the drain.
-	controller, err := a.Cluster().Controller(ctx)
-	if err != nil {
-		return err
-	}
-	if isListed, err = w.isListedBy(ctx, controller); err != nil || isListed {
+	drained, err = currentlyDrained(ctx, a)
+	if err != nil || slices.Contains(drained, w.node) {
 		return err
 	}
 	return ErrCanceled
-}
-
-func (w *drainWatch) isListedBy(ctx context.Context, b cluster.Broker) (bool, error) {
-	nodes, err := health.Nodes(ctx, b, time.Now())
-	return slices.ContainsFunc(nodes, func(n *health.Node) bool { return n.ID == w.node && n.Drained }), err
 }

@@ -204,24 +204,20 @@ func EndDrain(ctx context.Context, a *admin.Client, id model.NodeID) error {
 
 // unfinishedDrains returns the drained nodes that have replicas which are moving off, or which can.
 func unfinishedDrains(ctx context.Context, a *admin.Client) (unfinished []model.NodeID, _ error) {
-	nodes, err := health.Nodes(ctx, a.Cluster(), time.Now())
-	if err != nil {
-		return nil, err
-	}
-	drained := slices.DeleteFunc(nodes, func(n *health.Node) bool { return !n.Drained })
+	drained, err := drainedNodes(ctx, a.Cluster())
 	if len(drained) == 0 {
-		return nil, nil
+		return nil, err
 	}
 
 	l, err := ReadPlacement(ctx, a)
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range drained {
-		plan, _ := (&DrainReport{Node: n.ID}).plan(l)
-		leavesNode := func(m planner.Move) bool { return !slices.Contains(m.Replicas, n.ID) }
+	for _, id := range drained {
+		plan, _ := (&DrainReport{Node: id}).plan(l)
+		leavesNode := func(m planner.Move) bool { return !slices.Contains(m.Replicas, id) }
 		if len(plan.InProgress) > 0 || slices.ContainsFunc(plan.Moves, leavesNode) {
-			unfinished = append(unfinished, n.ID)
+			unfinished = append(unfinished, id)
 		}
 	}
 	return unfinished, nil
@@ -229,11 +225,7 @@ func unfinishedDrains(ctx context.Context, a *admin.Client) (unfinished []model.
 
 // movesOffDrainedNodes returns the partitions whose reassignment removes a replica from a drained node.
 func movesOffDrainedNodes(ctx context.Context, a *admin.Client) (map[model.Partition]bool, error) {
-	controller, err := a.Cluster().Controller(ctx) // Another broker may not know yet that a drain has ended.
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := health.Nodes(ctx, controller, time.Now())
+	drained, err := currentlyDrained(ctx, a)
 	if err != nil {
 		return nil, err
 	}
@@ -244,9 +236,29 @@ func movesOffDrainedNodes(ctx context.Context, a *admin.Client) (map[model.Parti
 
 	found := map[model.Partition]bool{}
 	for id, m := range moving {
-		found[id] = slices.ContainsFunc(nodes, func(n *health.Node) bool { return n.Drained && slices.Contains(m.Removing, n.ID) })
+		found[id] = slices.ContainsFunc(drained, func(n model.NodeID) bool { return slices.Contains(m.Removing, n) })
 	}
 	return found, nil
+}
+
+// drainedNodes returns the nodes that a broker knows to be drained.
+func drainedNodes(ctx context.Context, b cluster.Broker) (drained []model.NodeID, _ error) {
+	nodes, err := snapshot.Nodes(ctx, b)
+	for _, n := range nodes {
+		if n.IsDrained {
+			drained = append(drained, n.ID)
+		}
+	}
+	return drained, err
+}
+
+// currentlyDrained asks the controller, because another broker may not know yet that a drain has begun or ended.
+func currentlyDrained(ctx context.Context, a *admin.Client) ([]model.NodeID, error) {
+	controller, err := a.Cluster().Controller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return drainedNodes(ctx, controller)
 }
 
 // setDrained adds a node to the cluster's list of drained nodes or removes it. Kafka has no such list, so a drained Kafka

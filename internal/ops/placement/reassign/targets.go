@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/basis"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/health"
-	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -30,23 +28,16 @@ func (e *executor) dropMovesToDrainedNodes(ctx context.Context) error {
 	if e.origin == planner.Chosen || !slices.ContainsFunc(e.pending, func(m planner.Move) bool { return len(m.New()) > 0 }) {
 		return nil
 	}
-	controller, err := e.admin.Cluster().Controller(ctx) // Another broker may not know of a drain yet.
+	drained, err := currentlyDrained(ctx, e.admin)
 	if err != nil {
 		return err
 	}
-	nodes, err := health.Nodes(ctx, controller, time.Now())
-	if err != nil {
-		return adminerr.Cause(err)
-	}
 
-	for _, n := range nodes {
-		if !n.Drained {
-			continue
-		}
+	for _, id := range drained {
 		planned := len(e.pending)
-		e.pending = slices.DeleteFunc(e.pending, func(m planner.Move) bool { return slices.Contains(m.New(), n.ID) })
+		e.pending = slices.DeleteFunc(e.pending, func(m planner.Move) bool { return slices.Contains(m.New(), id) })
 		if len(e.pending) < planned && e.watch.drain == nil {
-			e.rejected = append(e.rejected, fmt.Errorf("the plan is outdated, because node %d has been drained: make a new one", n.ID))
+			e.rejected = append(e.rejected, fmt.Errorf("the plan is outdated, because node %d has been drained: make a new one", id))
 		}
 	}
 	return nil
