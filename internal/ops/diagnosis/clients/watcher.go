@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/internal/private/clientreport"
 	"github.com/barnabas-log/barnabas/internal/private/tunnel"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
@@ -196,9 +196,7 @@ func (w *Watcher) listBrokers(ctx context.Context) (*admin.Overview, error) {
 	}
 	o, _ := admin.New(w.cluster).Once().DescribeCluster(ctx) // It only adds the names of fenced brokers.
 	o.Nodes = live
-	o.Fenced = slices.DeleteFunc(o.Fenced, func(fenced cluster.Node) bool {
-		return slices.ContainsFunc(live, func(n cluster.Node) bool { return n.ID == fenced.ID })
-	})
+	o.Fenced = lookup.DownNodes(o, nil)
 	return &o, nil
 }
 

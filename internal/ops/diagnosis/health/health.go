@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/survival"
 	"github.com/barnabas-log/barnabas/internal/lib/cgroup"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/placement/survey"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/internal/private/finding"
 	"github.com/barnabas-log/barnabas/internal/private/nodereport"
@@ -293,32 +294,23 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 
 // AttachQuorum adds what the controller says about h.Nodes. Quorum members that are not among them are added to h.Controllers.
 func (h *Cluster) AttachQuorum(quorum *snapshot.Quorum) {
-	h.findControllers(quorum.DescribeQuorumResponse)
+	h.findControllers(quorum)
 	h.attachLogDirs(quorum.LogDirReports)
 	h.attachCounts(quorum.DescribeQuorumResponse)
 	h.attachDemotions(quorum.Demotions)
 	h.elections = quorum.Elections
 }
 
-// controllerFetchTimeout is how long a controller may go without fetching before it counts as down. Controllers fetch twice a
-// second and send no heartbeats.
-const controllerFetchTimeout = 3 * time.Second
-
 // findControllers records the quorum members that are not brokers.
-func (h *Cluster) findControllers(r *wire.DescribeQuorumResponse) {
-	p := &r.Topics[0].Partitions[0]
-	fetched := map[int32]int64{}
-	for _, v := range slices.Concat(p.CurrentVoters, p.Observers) {
-		fetched[v.ReplicaID] = max(fetched[v.ReplicaID], v.LastFetchTimestamp)
-	}
+func (h *Cluster) findControllers(quorum *snapshot.Quorum) {
 	h.Controllers = nil
-	for _, x := range r.Nodes {
+	for _, x := range quorum.Nodes {
 		if len(x.Listeners) == 0 || h.Node(x.NodeID).Address != "" {
 			continue
 		}
 		h.Controllers = append(h.Controllers, &Node{
 			ID: model.NodeID(x.NodeID), Address: net.JoinHostPort(x.Listeners[0].Host, strconv.Itoa(int(x.Listeners[0].Port))), Role: "controller", Rack: x.Rack,
-			Fenced: fetched[p.LeaderID]-fetched[x.NodeID] > controllerFetchTimeout.Milliseconds(), // Both times are from the leader's clock.
+			Fenced: survey.IsControllerDown(quorum, x.NodeID),
 		})
 	}
 	slices.SortFunc(h.Controllers, func(a, b *Node) int { return cmp.Compare(a.ID, b.ID) })

@@ -1,7 +1,7 @@
 // Package survey describes a snapshot of a cluster to the planner. It works with Kafka too, which merely reports less. It neither plans
 // nor changes anything.
 //
-// Its tests are in internal/cli and internal/test/simulation.
+// Most of its tests are in internal/cli and internal/test/simulation.
 package survey
 
 import (
@@ -86,21 +86,30 @@ func nodesOf(taken *snapshot.Snapshot, now time.Time) (nodes []planner.Node) {
 	return nodes
 }
 
-// voterTimeout is how long a dedicated controller may go without fetching before it counts as down.
-const voterTimeout = 3 * time.Second
+// controllerFetchTimeout is how long a dedicated controller may go without fetching before it counts as down. Controllers fetch twice
+// a second and send no heartbeats.
+const controllerFetchTimeout = 3 * time.Second
+
+// IsControllerDown reports whether a dedicated controller has stopped fetching the metadata log.
+func IsControllerDown(quorum *snapshot.Quorum, id int32) bool {
+	var latest, own int64 // Both are from the leader's clock.
+	for _, member := range slices.Concat(quorum.Log().CurrentVoters, quorum.Log().Observers) {
+		latest = max(latest, member.LastFetchTimestamp)
+		if member.ReplicaID == id {
+			own = max(own, member.LastFetchTimestamp)
+		}
+	}
+	return latest-own > controllerFetchTimeout.Milliseconds()
+}
 
 func addVoters(c *planner.Cluster, quorum *snapshot.Quorum) {
 	if quorum == nil {
 		return
 	}
-	voters, latest := quorum.Log().CurrentVoters, int64(0)
-	for _, v := range voters {
-		latest = max(latest, v.LastFetchTimestamp)
-	}
-	for _, v := range voters {
+	for _, v := range quorum.Log().CurrentVoters {
 		id := model.NodeID(v.ReplicaID)
 		if c.Node(id) == nil {
-			c.Nodes = append(c.Nodes, planner.Node{ID: id, ControllerOnly: true, Down: latest-v.LastFetchTimestamp > voterTimeout.Milliseconds()})
+			c.Nodes = append(c.Nodes, planner.Node{ID: id, ControllerOnly: true, Down: IsControllerDown(quorum, v.ReplicaID)})
 		}
 		c.Node(id).Voter = true
 	}
