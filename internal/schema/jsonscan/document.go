@@ -82,7 +82,7 @@ func (d *Document) AppendCompact(dst []byte) []byte {
 	for i := 0; i < len(d.text); {
 		switch c := d.text[i]; {
 		case c == '"':
-			end := skipString(d.text, i)
+			end := SkipString(d.text, i)
 			dst, i = append(dst, d.text[i:end]...), end
 		case c > ' ':
 			dst, i = append(dst, c), i+1
@@ -210,7 +210,7 @@ func (d *Document) name(i int) int {
 
 func (d *Document) quoted(start int) int {
 	if d.onlyChecks {
-		return skipString(d.text, start)
+		return SkipString(d.text, start)
 	}
 	for i := start + 1; ; {
 		i = SkipPlain(d.text, i)
@@ -225,8 +225,8 @@ func (d *Document) quoted(start int) int {
 	}
 }
 
-// skipString checks a string without decoding it. As in encoding/json, it need not be UTF-8.
-func skipString(text []byte, start int) int {
+// SkipString checks a string without decoding it, and returns the position after it, or -1. As in encoding/json, it need not be UTF-8.
+func SkipString(text []byte, start int) int {
 	for i := start + 1; ; {
 		i = skipToSpecial(text, i)
 		if byteAt(text, i) == '"' {

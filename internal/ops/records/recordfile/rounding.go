@@ -21,7 +21,11 @@ func hasFragileNumber(text []byte) bool {
 	for at := 0; at < len(text); at++ {
 		switch c := text[at]; {
 		case c == '"':
-			at = endOfString(text, at+1)
+			end := jsonscan.SkipString(text, at)
+			if end < 0 { // The text is no JSON, so no tool reads its numbers.
+				return false
+			}
+			at = end - 1
 		case isDigit(c):
 			begin := at
 			for at < len(text) && (isDigit(text[at]) || text[at] == '.') {
@@ -36,20 +40,6 @@ func hasFragileNumber(text []byte) bool {
 }
 
 func isDigit(c byte) bool { return c-'0' <= 9 }
-
-// endOfString returns the position of the closing quote.
-func endOfString(text []byte, at int) int {
-	for ; at < len(text); at++ {
-		at = jsonscan.SkipPlain(text, at)
-		if at == len(text) || text[at] == '"' {
-			break
-		}
-		if text[at] == '\\' {
-			at++
-		}
-	}
-	return at
-}
 
 // isFragile takes a number without its sign and its exponent.
 func isFragile(number []byte) bool {
