@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -64,10 +63,6 @@ func withBroker(t *testing.T, options []string, f func(w *fixture)) {
 // withPreparedBroker is withBroker for a fixture that prepare changes before the node starts.
 func withPreparedBroker(t *testing.T, prepare, f func(w *fixture)) {
 	t.Helper()
-	// Objects that a sync.Pool keeps from an earlier synctest bubble cannot be used in this one. Two collections empty
-	// the pools.
-	runtime.GC()
-	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
 		w := &fixture{t: t, mem: vfs.NewMem()}
 		prepare(w)
