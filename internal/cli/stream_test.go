@@ -9,13 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/internal/cli/stream"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/records/browse"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -53,11 +53,7 @@ func topicMetadata(id byte, code wire.ErrorCode) *wire.MetadataResponse {
 func TestReaderFlushesEachRecord(t *testing.T) {
 	//test:race
 	synctest.Test(t, func(t *testing.T) {
-		b, err := broker.Start(t.Context(), broker.Options{Private: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer b.Close()
+		b := testnode.StartPrivate(t)
 		m := cluster.New([]string{b.Address()}, func(a string) cluster.Conn { return conn.New(a, conn.Options{Dial: b.Dial}) })
 		defer m.Close()
 		p := produce.New(m, produce.Options{})

@@ -3,7 +3,6 @@ package recordcmd_test
 import (
 	"bytes"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,6 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
 	"github.com/barnabas-log/barnabas/internal/ops/records/browse"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/internal/web/nodeconsole"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/record"
@@ -51,15 +51,11 @@ type site struct {
 
 // startCluster starts nodes that serve the console, which those of barnabastest do not.
 func startCluster(t *testing.T, nodes int, settings ...string) *faultcluster.Cluster {
-	log := slog.New(slog.NewTextHandler(t.Output(), nil))
-	c, err := faultcluster.Start(t.Context(), faultcluster.Options{Nodes: nodes, Settings: settings, Log: log, NewFrontend: nodeconsole.NewFrontend})
-	must(t, "start the cluster", err)
-	t.Cleanup(c.Close)
-	return c
+	return testnode.StartFaultCluster(t, faultcluster.Options{Nodes: nodes, Settings: settings, NewFrontend: nodeconsole.NewFrontend})
 }
 
 func startSite(t *testing.T, settings ...string) *site {
-	return connectTo(t, startCluster(t, 1, append(settings, "transaction.state.log.num.partitions=1")...), "")
+	return connectTo(t, startCluster(t, 1, settings...), "")
 }
 
 func startSiteWithRegistry(t *testing.T) *site {

@@ -2,7 +2,6 @@ package control
 
 import (
 	"io"
-	"log/slog"
 	"math/rand/v2"
 	"net/http/httptest"
 	"slices"
@@ -12,17 +11,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func startCluster(t *testing.T, nodes int, settings ...string) *faultcluster.Cluster {
-	c, err := faultcluster.Start(t.Context(), faultcluster.Options{Nodes: nodes, Settings: settings, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
+	return testnode.StartFaultCluster(t, faultcluster.Options{Nodes: nodes, Settings: settings})
 }
 
 func TestBadRequestsChangeNothing(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"log/slog"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
 	"github.com/barnabas-log/barnabas/internal/faults/rules"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/sasl"
 )
 
@@ -28,13 +28,11 @@ func must(t *testing.T, err error) {
 // onSecuredCluster runs a test in virtual time, on three nodes where only the client's user has rights.
 func onSecuredCluster(t *testing.T, test func(*testing.T, *faultcluster.Cluster, *barnabas.Client)) {
 	synctest.Test(t, func(t *testing.T) {
-		c, err := faultcluster.Start(t.Context(), faultcluster.Options{Nodes: 3, Private: true, Log: slog.New(slog.DiscardHandler), Settings: []string{
+		c := testnode.StartFaultCluster(t, faultcluster.Options{Nodes: 3, Private: true, Settings: []string{
 			"listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", "super.users=User:olga",
 			`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_olga="secret";`,
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		}})
-		must(t, err)
-		defer c.Close()
 		client, err := barnabas.Dial(t.Context(), c.Brokers()[0], barnabas.Dialer(c.Dial), barnabas.SASL(sasl.Plain("olga", "secret")))
 		must(t, err)
 		defer client.Close()

@@ -13,9 +13,9 @@ import (
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/barnabastest"
-	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/produce"
 )
 
@@ -32,9 +32,7 @@ func TestUnreachableAdvertisedAddressIsNamed(t *testing.T) {
 		const unreachable = "127.0.0.1:1"
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		b, err := broker.Start(ctx, broker.Options{Private: true, Settings: map[string]string{"advertised.listeners": "PLAINTEXT://" + unreachable}})
-		must(t, err)
-		defer b.Close()
+		b := testnode.StartPrivate(t, "advertised.listeners=PLAINTEXT://"+unreachable)
 		cl, err := barnabas.Dial(ctx, b.Address(), barnabas.Dialer(func(ctx context.Context, address string) (net.Conn, error) {
 			if address == unreachable {
 				return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}

@@ -3,7 +3,6 @@ package client_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -23,6 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/internal/test/slowtest"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -103,16 +103,8 @@ type trial struct {
 
 func withFaultCluster(t *testing.T, nodes int, f func(*testing.T, *faultcluster.Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c, err := faultcluster.Start(t.Context(), faultcluster.Options{
-			Nodes: nodes, Private: true, Log: slog.New(slog.DiscardHandler),
-			Settings: []string{"group.share.delivery.count.limit=10", "broker.heartbeat.interval.ms=1000", "broker.session.timeout.ms=6000"},
-		})
-		must(t, err)
-		t.Cleanup(func() {
-			c.Close()
-			time.Sleep(time.Minute) // Virtual time stops once the test has ended, so crashed brokers must end first.
-		})
-		f(t, c)
+		settings := []string{"group.share.delivery.count.limit=10", "broker.heartbeat.interval.ms=1000", "broker.session.timeout.ms=6000"}
+		f(t, testnode.StartFaultCluster(t, faultcluster.Options{Nodes: nodes, Private: true, Settings: settings}))
 	})
 }
 

@@ -17,24 +17,15 @@ import (
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/barnabastest"
-	"github.com/barnabas-log/barnabas/broker"
+	"github.com/barnabas-log/barnabas/broker/running"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/wire"
 )
-
-// privateBroker starts a broker without sockets, which can run in virtual time.
-func privateBroker(t *testing.T) *broker.Broker {
-	t.Helper()
-	settings := map[string]string{"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
-	b, err := broker.Start(t.Context(), broker.Options{Private: true, Settings: settings})
-	must(t, err)
-	t.Cleanup(func() { b.Close() })
-	return b
-}
 
 func dial(t *testing.T, address string, options ...barnabas.DialOption) *barnabas.Client {
 	t.Helper()
@@ -86,10 +77,10 @@ func TestAddressTakenOverByAnotherCluster(t *testing.T) {
 func TestClusterIDIsCheckedWithEveryBrokerVersion(t *testing.T) {
 	for _, apiVersions := range []int16{3, 5} {
 		synctest.Test(t, func(t *testing.T) {
-			first, second := privateBroker(t), privateBroker(t)
+			first, second := testnode.StartPrivate(t), testnode.StartPrivate(t)
 			foreign := dial(t, second.Address(), barnabas.Dialer(second.Dial))
 			must(t, foreign.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: "letters", Partitions: 1, Replicas: 1}))
-			var current atomic.Pointer[broker.Broker]
+			var current atomic.Pointer[running.Broker]
 			current.Store(first)
 			cl := dial(t, first.Address(), barnabas.Dialer(func(ctx context.Context, address string) (net.Conn, error) {
 				c, err := current.Load().Dial(ctx, address)
@@ -152,7 +143,7 @@ func TestCallsSurviveDeadConnections(t *testing.T) {
 	}
 	for name, call := range calls {
 		synctest.Test(t, func(t *testing.T) {
-			b := privateBroker(t)
+			b := testnode.StartPrivate(t)
 			var forgotten atomic.Pointer[atomic.Bool]
 			forgotten.Store(new(atomic.Bool))
 			cl := dial(t, b.Address(), barnabas.Dialer(func(ctx context.Context, address string) (net.Conn, error) {
@@ -186,7 +177,7 @@ func (c slowRequests) Write(frame []byte) (int, error) {
 
 func TestAdminWaitsForSlowResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := privateBroker(t)
+		b := testnode.StartPrivate(t)
 		cl := dial(t, b.Address(), barnabas.Dialer(func(ctx context.Context, address string) (net.Conn, error) {
 			c, err := b.Dial(ctx, address)
 			return slowRequests{c, wire.ListGroupsKey, 20 * time.Second}, err
@@ -200,7 +191,7 @@ func TestAdminWaitsForSlowResponse(t *testing.T) {
 
 func TestAdminRetriesWhileBrokerIsUnreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := privateBroker(t)
+		b := testnode.StartPrivate(t)
 		var open net.Conn
 		var backAt time.Time
 		cl := dial(t, b.Address(), barnabas.Dialer(func(ctx context.Context, address string) (_ net.Conn, err error) {
@@ -294,7 +285,7 @@ func (b *bufferedConn) Close() error {
 // TestThrottledRecordIsStoredOnce has the broker mute the connection for as long as the producer waits for a response.
 func TestThrottledRecordIsStoredOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := privateBroker(t)
+		b := testnode.StartPrivate(t)
 		observer := dial(t, b.Address(), barnabas.Dialer(b.Dial))
 		quota := wire.NewAlterClientQuotasRequest()
 		entry := wire.Extend(&quota.Entries)
@@ -372,7 +363,7 @@ func TestRetriesBackOff(t *testing.T) {
 	}
 	for name, call := range calls {
 		synctest.Test(t, func(t *testing.T) {
-			b := privateBroker(t)
+			b := testnode.StartPrivate(t)
 			var mu sync.Mutex
 			var down bool
 			var attempts []time.Time
@@ -409,7 +400,7 @@ func TestRetriesBackOff(t *testing.T) {
 
 func TestCloseFlushesProducers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := privateBroker(t)
+		b := testnode.StartPrivate(t)
 		cl := dial(t, b.Address(), barnabas.Dialer(b.Dial))
 		p := cl.Producer(produce.Options{Linger: time.Hour})
 		defer p.Close(t.Context())
@@ -436,7 +427,7 @@ func TestCloseFlushesProducers(t *testing.T) {
 func TestInterruptedTransactionIsAborted(t *testing.T) {
 	for name, end := range map[string]func(*produce.Producer, context.Context) error{"Abort": (*produce.Producer).Abort, "Close": (*produce.Producer).Close} {
 		synctest.Test(t, func(t *testing.T) {
-			b := privateBroker(t)
+			b := testnode.StartPrivate(t)
 			cl := dial(t, b.Address(), barnabas.Dialer(b.Dial))
 			p := cl.Producer(produce.Options{TransactionalID: "crier"})
 			defer p.Close(t.Context())

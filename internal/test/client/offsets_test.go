@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 )
@@ -15,7 +16,7 @@ import (
 func TestProduceSyncReturnsOffsets(t *testing.T) {
 	//test:quick
 	synctest.Test(t, func(t *testing.T) {
-		b := privateBroker(t)
+		b := testnode.StartPrivate(t)
 		cl := dial(t, b.Address(), barnabas.Dialer(b.Dial))
 		must(t, cl.Produce(t.Context(), barnabas.Record{Topic: "a"}))
 		results, err := cl.ProduceSync(t.Context(), barnabas.Record{Topic: "a"}, barnabas.Record{Topic: "not a name"}, barnabas.Record{Topic: "b"})
@@ -31,7 +32,7 @@ func TestProduceSyncReturnsOffsets(t *testing.T) {
 func TestConsumeFromOffsetOrTime(t *testing.T) {
 	//test:race
 	synctest.Test(t, func(t *testing.T) {
-		b := privateBroker(t)
+		b := testnode.StartPrivate(t)
 		cl := dial(t, b.Address(), barnabas.Dialer(b.Dial))
 		began := time.Now()
 		for i := range 5 {

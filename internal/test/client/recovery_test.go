@@ -15,9 +15,10 @@ import (
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/barnabastest"
-	"github.com/barnabas-log/barnabas/broker"
+	"github.com/barnabas-log/barnabas/broker/running"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/group"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/sasl"
@@ -29,7 +30,7 @@ type shop struct {
 	*barnabas.Client
 	t        *testing.T
 	ctx      context.Context
-	broker   *broker.Broker
+	broker   *running.Broker
 	received atomic.Int64 // Bytes from the broker.
 }
 
@@ -40,13 +41,8 @@ func inShop(t *testing.T, partitions int32, f func(*testing.T, *shop)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 		defer cancel()
-		b, err := broker.Start(t.Context(), broker.Options{Private: true, Settings: map[string]string{
-			"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
-			"offsets.retention.minutes": "2", "transactional.id.expiration.ms": "120000",
-			"transaction.remove.expired.transaction.cleanup.interval.ms": "30000",
-		}})
-		must(t, err)
-		t.Cleanup(func() { b.Close() })
+		b := testnode.StartPrivate(t, "offsets.retention.minutes=2", "transactional.id.expiration.ms=120000",
+			"transaction.remove.expired.transaction.cleanup.interval.ms=30000")
 		s := &shop{t: t, ctx: ctx, broker: b}
 		s.Client = dial(t, b.Address(), barnabas.Dialer(func(ctx context.Context, address string) (net.Conn, error) {
 			c, err := b.Dial(ctx, address)

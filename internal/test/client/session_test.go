@@ -15,9 +15,10 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/broker"
+	"github.com/barnabas-log/barnabas/broker/running"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/group"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -25,13 +26,13 @@ import (
 // pipeline is a broker with a topic "input", whose records the tests copy to "output".
 type pipeline struct {
 	t      *testing.T
-	broker *broker.Broker
+	broker *running.Broker
 	client *barnabas.Client
 	values []string
 }
 
 func newPipeline(t *testing.T, records int) *pipeline {
-	b := privateBroker(t)
+	b := testnode.StartPrivate(t)
 	p := &pipeline{t: t, broker: b, client: dial(t, b.Address(), barnabas.Dialer(b.Dial))}
 	must(t, p.client.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: "input", Partitions: 4}, admin.NewTopic{Name: "output", Partitions: 1}))
 	for i := range records {

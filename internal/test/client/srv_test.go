@@ -12,11 +12,12 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/test/fakedns"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 )
 
 func TestBootstrapFromSRVRecord(t *testing.T) {
 	const record = "srv:_kafka._tcp.example.test."
-	hosts, b := fakedns.ServeSRV(t), privateBroker(t)
+	hosts, b := fakedns.ServeSRV(t), testnode.StartPrivate(t)
 	var reachable atomic.Value
 	var open net.Conn
 	dialer := func(ctx context.Context, address string) (_ net.Conn, err error) {

@@ -6,12 +6,13 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/model"
 )
 
 func TestAdminStandardNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, b := t.Context(), privateBroker(t)
+		ctx, b := t.Context(), testnode.StartPrivate(t)
 		cl := dial(t, b.Address(), barnabas.Dialer(b.Dial))
 		a, partition := cl.Admin(), model.Partition{Topic: "a"}
 		must(t, cl.Produce(ctx, barnabas.Record{Topic: "a"}))

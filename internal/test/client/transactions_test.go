@@ -13,10 +13,11 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/broker"
+	"github.com/barnabas-log/barnabas/broker/running"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/wire"
@@ -27,7 +28,7 @@ type txnFixture struct {
 	*produce.Producer
 	t      *testing.T
 	client *barnabas.Client
-	broker *broker.Broker
+	broker *running.Broker
 	// The next request with this key is held back instead of sent, and its connection breaks.
 	holdKey atomic.Pointer[wire.Key]
 	held    chan []byte
@@ -61,9 +62,7 @@ func inBothVersions(t *testing.T, f func(t *testing.T, c *txnFixture, second boo
 // withTxnFixture runs f in virtual time, against a broker with that level of transaction.version.
 func withTxnFixture(t *testing.T, level int16, pins map[wire.Key]int16, f func(t *testing.T, c *txnFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		b, err := broker.Start(t.Context(), broker.Options{Private: true})
-		must(t, err)
-		defer b.Close()
+		b := testnode.StartPrivate(t)
 		other, err := barnabas.Dial(t.Context(), b.Address(), barnabas.Dialer(b.Dial))
 		must(t, err)
 		defer other.Close()

@@ -17,10 +17,10 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
 	"github.com/barnabas-log/barnabas/internal/faults/rules"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/record"
@@ -284,9 +284,7 @@ func TestHandleFailsAtOnceWithoutItsDeadLetterTopic(t *testing.T) {
 // Unlike the option DeadLetterTopic, a function is not checked when Handle starts.
 func TestDeadLetterWaitsUntilItsTopicIsCreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, err := broker.Start(t.Context(), broker.Options{Private: true, Settings: map[string]string{"auto.create.topics.enable": "false"}})
-		must(t, err)
-		defer b.Close()
+		b := testnode.StartPrivate(t, "auto.create.topics.enable=false")
 		s := &shop{t: t, ctx: t.Context(), Client: dial(t, b.Address(), barnabas.Dialer(b.Dial))}
 		s.create("orders", 1)
 		must(t, s.Produce(s.ctx, orders(3, 1)...))
@@ -321,12 +319,8 @@ func TestProducerWaitsForASlowCreationOfItsTopic(t *testing.T) {
 
 func TestMissingOrDeniedTopicsFailSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, err := broker.Start(t.Context(), broker.Options{Private: true, Settings: map[string]string{
-			"auto.create.topics.enable": "false", "allow.everyone.if.no.acl.found": "true",
-			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		}})
-		must(t, err)
-		defer b.Close()
+		b := testnode.StartPrivate(t, "auto.create.topics.enable=false", "allow.everyone.if.no.acl.found=true",
+			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 		s := &shop{t: t, ctx: t.Context(), Client: dial(t, b.Address(), barnabas.Dialer(b.Dial))}
 		s.create("denied", 1)
 		must(t, s.Admin().AddACLs(s.ctx, admin.ACL{Resource: admin.ACLResourceTopic, Name: "denied", Principal: "User:*", Operation: admin.ACLOperationRead}))

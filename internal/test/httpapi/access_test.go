@@ -22,13 +22,13 @@ import (
 // command runs a command of barnabas that must succeed, as a user with the password "secret".
 func (c *testCluster) command(user, line string) (stdout, stderr string) {
 	c.t.Helper()
-	args := append(strings.Fields(line), "-b", c.nodes[0].Bound()[0].Addr.String(),
+	args := append(strings.Fields(line), "-b", c.nodes[0].Address(),
 		"-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=PLAIN", "-X", "sasl.username="+user, "-X", "sasl.password=secret")
 	var out, notes lockedBuffer
 	if code := cli.Execute(c.t.Context(), args, cli.Streams{In: strings.NewReader(""), Out: &out, Err: &notes}); code != 0 {
 		c.t.Fatalf("barnabas %s has the exit code %d: %s", line, code, &notes)
 	}
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	return out.String(), notes.String()
 }
 
@@ -81,7 +81,7 @@ func (c *testCluster) checkAccessCase(prefix string, x accessCase) {
 	ctx, acls := c.t.Context(), parseAccessACLs(x.acls, prefix)
 	attempts := c.accessAttempts(prefix)
 	must(c.t, c.kafka.Admin().AddACLs(ctx, acls...))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	for _, a := range attempts {
 		if got, want := a.isAllowed(), slices.Contains(strings.Fields(x.allowed), a.action); got != want {
 			c.t.Errorf("with the ACLs %q, %s allows %q: %t, want %t", x.acls, a.through, a.action, got, want)

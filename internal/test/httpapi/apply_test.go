@@ -41,7 +41,7 @@ func (c *testCluster) applyFile(f *apply.File, o apply.Options, steps int) int {
 	plan.Steps = plan.Steps[:min(steps, planned)]
 	_, err = plan.Run(ctx, target)
 	must(c.t, err)
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	return planned
 }
 
@@ -171,7 +171,7 @@ func TestApplyCoversBothMechanisms(t *testing.T) {
 	c := startCluster(t, 1, secured...)
 	// This is what an interruption leaves of a new user.
 	must(t, c.kafka.Admin().SetPassword(t.Context(), "billing", "old", admin.ScramSHA256))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	f := parseDefinitions(t, "users: {billing: {password: old}}")
 	if n := c.applyFile(f, apply.Options{OnlyCreate: true}, 9); n != 0 {
 		t.Errorf("--init changes an existing user in %d steps", n)
@@ -182,7 +182,7 @@ func TestApplyCoversBothMechanisms(t *testing.T) {
 	// The listener offers only the mechanism that the file does not list.
 	c.applyFile(parseDefinitions(t, "users: {billing: {password: new, mechanisms: SCRAM-SHA-512}}"), apply.Options{SetPasswords: true}, 9)
 	for password, isValid := range map[string]bool{"old": false, "new": true} {
-		client, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.ScramSHA256("billing", password)))
+		client, err := barnabas.Dial(t.Context(), c.nodes[0].Address(), barnabas.SASL(sasl.ScramSHA256("billing", password)))
 		if err == nil {
 			client.Close()
 		}

@@ -65,7 +65,7 @@ schemas: {s: {compatibility: none, versions: [{schema: '"int"'}, {schema: '"long
 	} {
 		expect(c.applyTarget(), x[0], x[1], x[2])
 	}
-	olga, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.Plain("olga", "secret")))
+	olga, err := barnabas.Dial(t.Context(), c.nodes[0].Address(), barnabas.SASL(sasl.Plain("olga", "secret")))
 	must(t, err)
 	defer olga.Close()
 	expect(apply.Target{Admin: olga.Admin()}, `users: {a: {password: b}}`, "", "you need ALTER")
@@ -111,7 +111,7 @@ func TestPlanThatLocksOutItsCallerCompletes(t *testing.T) {
 			isOpen := x.rights == "" || x.rights == open
 			c := startCluster(t, 1, append([]string{fmt.Sprint("allow.everyone.if.no.acl.found=", isOpen)}, secured...)...)
 			c.applyFile(parseDefinitions(t, fmt.Sprintf(before, x.rights)), apply.Options{}, 9)
-			caller, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.ScramSHA256("x.ci", "old")))
+			caller, err := barnabas.Dial(t.Context(), c.nodes[0].Address(), barnabas.SASL(sasl.ScramSHA256("x.ci", "old")))
 			must(t, err)
 			defer caller.Close()
 			target, f := apply.Target{Admin: caller.Admin()}, parseDefinitions(t, fmt.Sprintf("{topics: {}, users: {%s}, acls: [%s]}", x.users, x.acls))
@@ -131,7 +131,7 @@ func TestPlanThatLocksOutItsCallerCompletes(t *testing.T) {
 			}
 			_, err = plan.Run(t.Context(), target)
 			must(t, err)
-			if c.awaitMetadata(); c.applyFile(f, apply.Options{Prune: "x."}, 0) > 0 {
+			if c.AwaitMetadata(); c.applyFile(f, apply.Options{Prune: "x."}, 0) > 0 {
 				t.Error("the cluster differs from the file")
 			}
 		})
@@ -144,7 +144,7 @@ func TestPlanRespectsTheLimitsOfTheCluster(t *testing.T) {
 	c.applyFile(parseDefinitions(t, `
 topics: {one: {replication-factor: 1}, three: {replication-factor: 3}}
 acls: [{principal: "User:olga", cluster: true, allow: [alter, describe-configs]}, {principal: "User:olga", topic: "*", allow: all}]`), apply.Options{}, 9)
-	olga, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.Plain("olga", "secret")))
+	olga, err := barnabas.Dial(t.Context(), c.nodes[0].Address(), barnabas.SASL(sasl.Plain("olga", "secret")))
 	must(t, err)
 	defer olga.Close()
 	target := apply.Target{Admin: olga.Admin()}
@@ -161,7 +161,7 @@ acls: [{principal: "User:olga", cluster: true, allow: [alter, describe-configs]}
 	expect(`topics: {one: {replication-factor: 2}}`, apply.Options{Moves: reassign.Options{Throttle: 1 << 20}}, "CLUSTER_AUTHORIZATION_FAILED")
 	_, err = expect(`topics: {three: {replication-factor: 2}}`, apply.Options{}, "keeps min.insync.replicas=2").Run(t.Context(), target)
 	must(t, err)
-	if c.awaitMetadata(); c.export("topics").Topics["three"].Config["min.insync.replicas"] == nil {
+	if c.AwaitMetadata(); c.export("topics").Topics["three"].Config["min.insync.replicas"] == nil {
 		t.Error("a copy of the shrunk topic would get another min.insync.replicas")
 	}
 }
@@ -215,7 +215,7 @@ func TestGrownTopicIsLikeANewOne(t *testing.T) {
 	moves, err := reassign.PlanReplicationFactor(t.Context(), c.kafka.Admin(), []string{"interrupted"}, 3)
 	must(t, err)
 	must(t, reassign.Execute(t.Context(), c.kafka.Admin(), moves, reassign.Options{}))
-	if c.awaitMetadata(); !c.differs(parseDefinitions(t, `topics: {interrupted: {replication-factor: 3}}`)) || c.differs(c.export("topics")) {
+	if c.AwaitMetadata(); !c.differs(parseDefinitions(t, `topics: {interrupted: {replication-factor: 3}}`)) || c.differs(c.export("topics")) {
 		t.Error("min.insync.replicas=1 must differ from a new topic's, and be exported")
 	}
 	f := parseDefinitions(t, `topics: {grown: &three {replication-factor: 3}, interrupted: *three, created: *three}`)
@@ -236,13 +236,13 @@ func TestInitDoesNotReviveAccess(t *testing.T) {
 	start := func(users string) *apply.Plan {
 		plan, err := apply.InitAtStartup(t.Context(), c.kafka.Cluster(), parseDefinitions(t, `{acls: [{principal: "User:a", topic: t, allow: read}], users: {`+users+`}}`), nil)
 		must(t, err)
-		c.awaitMetadata()
+		c.AwaitMetadata()
 		return plan
 	}
 	start("a: {password: x, mechanisms: SCRAM-SHA-256}")
 	must(t, c.kafka.Admin().RemovePassword(t.Context(), "a", admin.ScramSHA256))
 	must(t, c.kafka.Admin().DeleteACLs(t.Context(), c.export("acls").ACLs...))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	plan, got := start("a: {password: x}, b: {password: y}"), c.export("users", "acls")
 	if got.Users["a"].Mechanisms != nil || got.Users["b"].Mechanisms == nil || len(got.ACLs) > 0 || strings.Count(fmt.Sprint(plan.Skipped), "stays deleted") != 2 {
 		t.Errorf("the cluster has %+v, and the log %q", got, plan.Skipped)

@@ -4,9 +4,7 @@ package httpapi_test
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -17,12 +15,10 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/broker"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/test/eventually"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/internal/web/nodeconsole"
-	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/sasl"
 )
 
@@ -43,6 +39,7 @@ var secured = []string{
 
 // testCluster is a cluster whose nodes have the ids 1 to n.
 type testCluster struct {
+	testnode.Cluster
 	t     testing.TB
 	nodes []*testNode
 	// kafka is a Kafka client with all rights.
@@ -50,12 +47,22 @@ type testCluster struct {
 }
 
 type testNode struct {
-	*broker.Broker
+	*testnode.Node
 	t          testing.TB
-	stop       func()
-	log        *lockedBuffer
-	settings   []string
 	takenBytes atomic.Int64
+}
+
+// options returns those of a node that serves the console.
+func (n *testNode) options(now func() time.Time, settings []string) testnode.Options {
+	return testnode.Options{Settings: settings, NewFrontend: nodeconsole.NewFrontend, FS: halfFullDisk{taken: &n.takenBytes}, Now: now}
+}
+
+// startNode starts a node without a Kafka client, and does not wait for any other node.
+func startNode(t testing.TB, settings ...string) *testNode {
+	t.Helper()
+	n := &testNode{t: t}
+	n.Node = testnode.Start(t, n.options(time.Now, settings))
+	return n
 }
 
 func startCluster(t testing.TB, nodes int, settings ...string) *testCluster {
@@ -66,20 +73,16 @@ func startCluster(t testing.TB, nodes int, settings ...string) *testCluster {
 func startClusterWithClock(t testing.TB, nodes int, now func() time.Time, settings ...string) *testCluster {
 	t.Helper()
 	c := &testCluster{t: t}
-	var addresses []string
-	for id := 1; id <= nodes; id++ {
-		own := []string{
-			fmt.Sprint("node.id=", id), "log.dirs=" + t.TempDir(), "durability=os", "listeners=PLAINTEXT://127.0.0.1:0", "http.listen=127.0.0.1:0",
-			"group.initial.rebalance.delay.ms=0", "group.consumer.assignment.interval.ms=0", "offsets.topic.num.partitions=1",
-			"transaction.state.log.num.partitions=1", "controlled.shutdown.enable=false",
-		}
-		if id > 1 {
-			bound := c.nodes[0].Bound()
-			own = append(own, "cluster.join="+bound[len(bound)-1].Addr.String())
-		}
-		n := startNodeWithClock(t, append(own, settings...), now)
-		c.nodes, addresses = append(c.nodes, n), append(addresses, n.Bound()[0].Addr.String())
+	for range nodes {
+		c.nodes = append(c.nodes, &testNode{t: t})
 	}
+	c.Cluster = testnode.StartCluster(t, nodes, func(index int) testnode.Options { return c.nodes[index].options(now, settings) })
+	var addresses []string
+	for index, n := range c.Cluster {
+		c.nodes[index].Node = n
+		addresses = append(addresses, n.Address())
+	}
+
 	var options []barnabas.DialOption
 	if slices.Contains(settings, secured[0]) {
 		options = append(options, barnabas.SASL(sasl.Plain("admin", "secret")))
@@ -91,12 +94,6 @@ func startClusterWithClock(t testing.TB, nodes int, now func() time.Time, settin
 	c.kafka, err = barnabas.Dial(t.Context(), strings.Join(addresses, ","), options...)
 	must(t, err)
 	t.Cleanup(func() { c.kafka.Close() })
-	for _, n := range c.nodes {
-		eventually.True(t, testTimeout, "every node sees a complete cluster", func() bool {
-			status := n.do("", "GET /cluster", "").body
-			return strings.Count(status, `"fenced":false`) == nodes && (nodes < 3 || strings.Count(status, `"votes":true`) >= 3)
-		})
-	}
 	return c
 }
 
@@ -109,35 +106,6 @@ type halfFullDisk struct {
 func (d halfFullDisk) DiskUsage(string) (vfs.Usage, error) {
 	return vfs.Usage{Free: 50<<30 - d.taken.Load(), Used: 50<<30 + d.taken.Load(), Total: 100 << 30}, nil
 }
-
-func startNode(t testing.TB, settings []string) *testNode {
-	t.Helper()
-	return startNodeWithClock(t, settings, time.Now)
-}
-
-func startNodeWithClock(t testing.TB, settings []string, now func() time.Time) *testNode {
-	t.Helper()
-	cfg, _, err := config.Load(config.Sources{Options: settings})
-	must(t, err)
-	n := &testNode{t: t, log: new(lockedBuffer), settings: settings}
-	n.Broker, err = broker.Start(broker.Options{
-		Config: cfg, FS: halfFullDisk{taken: &n.takenBytes}, Now: now, Log: slog.New(slog.NewTextHandler(n.log, nil)), NewFrontend: nodeconsole.NewFrontend,
-	})
-	must(t, err)
-	n.stop = sync.OnceFunc(func() {
-		if err := n.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	t.Cleanup(func() {
-		if n.stop(); t.Failed() {
-			t.Logf("log of node %d:\n%s", n.NodeID(), n.log)
-		}
-	})
-	return n
-}
-
-func (n *testNode) url() string { return "http://" + n.HTTPAddr().String() }
 
 type response struct {
 	status int
@@ -152,7 +120,7 @@ func (n *testNode) do(user, request, body string, headers ...string) response {
 	ctx, cancel := context.WithTimeout(n.t.Context(), testTimeout)
 	defer cancel()
 	method, path, _ := strings.Cut(request, " ")
-	q, err := http.NewRequestWithContext(ctx, method, n.url()+path, strings.NewReader(body))
+	q, err := http.NewRequestWithContext(ctx, method, n.URL()+path, strings.NewReader(body))
 	must(n.t, err)
 	if name, password, ok := strings.Cut(user, ":"); ok {
 		q.SetBasicAuth(name, password)
@@ -186,18 +154,7 @@ func (r response) expect(t testing.TB, status int, text string) response {
 func (c *testCluster) allow(acl admin.ACL) {
 	c.t.Helper()
 	must(c.t, c.kafka.Admin().AddACLs(c.t.Context(), acl))
-	c.awaitMetadata()
-}
-
-// awaitMetadata waits until all nodes have applied the metadata changes so far.
-func (c *testCluster) awaitMetadata() {
-	var end model.Offset
-	for _, n := range c.nodes {
-		end = max(end, n.Image().End())
-	}
-	for _, n := range c.nodes {
-		eventually.True(c.t, testTimeout, "the metadata reaches every node", func() bool { return n.Image().End() >= end })
-	}
+	c.AwaitMetadata()
 }
 
 func must(t testing.TB, err error) {

@@ -44,6 +44,6 @@ func BenchmarkConnectList(b *testing.B) {
 				}
 			})
 		}
-		c.nodes[0].stop()
+		c.nodes[0].Stop()
 	}
 }

@@ -100,7 +100,7 @@ func TestConnectorsWithoutSetUp(t *testing.T) {
 	c.run("olga", "connect", "list", "--status-topic", "cdc-state").expect(t, 1, "TOPIC_AUTHORIZATION_FAILED")
 
 	c.write(statusRecord("cdc-state", "task-sink-1", "RUNNING", liveWorker, ""), statusRecord("cdc-state", "task-source-0", "FAILED", "worker-2:8083", ""))
-	c.nodes[2].stop()
+	c.nodes[2].Stop()
 	c.nodes = c.nodes[:2]
 	c.run("admin", "connect", "list").expect(t, 0, "sink sink RUNNING 2/2 2 worker-1:8083 source - UNKNOWN ?/1")
 	want = []string{`connect_failures{connector="source",group="workers"} 1`, want[2], `connect_tasks{group="workers",state="unknown"} 1`}
@@ -190,7 +190,7 @@ func TestConsoleManagesConnectors(t *testing.T) {
 	}
 	c.run("admin", "history", "connector").expect(t, 0, "hans").expect(t, 0, "connector deleted").expect(t, 0, "tasks.max: 2 -> 3").lacks(t, "castle", "opensesame")
 	c.run("olga", "history").lacks(t, "connector")
-	response{body: n.log.String()}.expect(t, 0, `msg="connector changed"`).lacks(t, "castle", "opensesame")
+	response{body: n.Log()}.expect(t, 0, `msg="connector changed"`).lacks(t, "castle", "opensesame")
 }
 
 func TestConnectCommandsChange(t *testing.T) {

@@ -29,7 +29,7 @@ func TestConnectorSecretsStayOutOfTheHistory(t *testing.T) {
 
 	c.run("admin", "history", "connector", "--json").expect(t, 0, `"door"`).expect(t, 0, "(not recorded)").expect(t, 0, "a.Sink").
 		lacks(t, "castle", "unrecognized", "jdbc:x")
-	response{body: c.nodes[0].log.String()}.lacks(t, "castle", "unrecognized")
+	response{body: c.nodes[0].Log()}.lacks(t, "castle", "unrecognized")
 }
 
 func TestConnectWorkerQualifiesAChange(t *testing.T) {

@@ -75,7 +75,7 @@ func TestQuestionAboutAConnectorIsAskedAgain(t *testing.T) {
 	user := &answering{answers: []func() string{agree, func() string { return "n" }}}
 
 	var out lockedBuffer
-	args := []string{"connect", "edit", "sink", "tasks.max=4", "--connect-url", server.URL, "-b", c.nodes[0].Bound()[0].Addr.String()}
+	args := []string{"connect", "edit", "sink", "tasks.max=4", "--connect-url", server.URL, "-b", c.nodes[0].Address()}
 	code := cli.Execute(t.Context(), args, cli.Streams{In: user, Out: &out, Err: &out})
 	response{status: code, body: out.String()}.expect(t, 1, "because the connector changed").expect(t, 1, "tasks.max: 8 -> 4")
 	if got := worker.takeChanges(); strings.Contains(got, "PUT /connectors/") {

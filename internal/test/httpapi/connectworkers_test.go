@@ -27,7 +27,7 @@ func (c *testCluster) createCompacted(name string) {
 	must(c.t, c.kafka.Admin().CreateTopics(c.t.Context(), admin.NewTopic{
 		Name: name, Partitions: 3, Replicas: int16(len(c.nodes)), Config: map[string]string{"cleanup.policy": "compact"},
 	}))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 }
 
 // statusRecord returns the report of an instance such as "task-orders-0".
@@ -151,7 +151,7 @@ func (f *fakeWorker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // run runs a command on a secured cluster, and returns its exit code as the status, and both its outputs.
 func (c *testCluster) run(user string, args ...string) response {
-	args = append(args, "-b", c.nodes[0].Bound()[0].Addr.String(),
+	args = append(args, "-b", c.nodes[0].Address(),
 		"-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=PLAIN", "-X", "sasl.username="+user, "-X", "sasl.password=secret")
 	var out lockedBuffer
 	code := cli.Execute(c.t.Context(), args, cli.Streams{In: strings.NewReader(""), Out: &out, Err: &out})

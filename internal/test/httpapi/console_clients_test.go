@@ -27,7 +27,7 @@ func TestClientsOfASecuredCluster(t *testing.T) {
 	c := startCluster(t, 3, securedWithTLS(t)...)
 	ctx, n := t.Context(), c.nodes[0]
 	dial := func(user, id string) *barnabas.Client {
-		client, err := barnabas.Dial(ctx, n.Bound()[0].Addr.String(),
+		client, err := barnabas.Dial(ctx, n.Address(),
 			barnabas.ClientID(id), barnabas.SASL(sasl.Plain(user, "secret")), barnabas.TLS(&tls.Config{InsecureSkipVerify: true}))
 		must(t, err)
 		t.Cleanup(func() { client.Close() })
@@ -84,7 +84,7 @@ func TestClientsOfASecuredCluster(t *testing.T) {
 		t.Errorf("want all clients, but not the hidden topic and group: %s %v", all, err)
 	}
 
-	c.nodes[2].stop()
+	c.nodes[2].Stop()
 	collect(olga, "", 3)
 	for _, path := range []string{"/clients", "/topics/letters/clients"} {
 		var page response

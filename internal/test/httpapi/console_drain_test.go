@@ -26,11 +26,11 @@ func TestRepeatedDrainTakesTheLastLeaders(t *testing.T) {
 	drained := leader()
 	order := []model.NodeID{drained%3 + 1, (drained+1)%3 + 1, drained}
 	must(t, a.Reassign(t.Context(), map[model.Partition][]model.NodeID{{Topic: "letters"}: order}))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 
 	_, err := reassign.Drain(t.Context(), a, drained, false, reassign.Options{})
 	must(t, err)
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	if got := leader(); got != order[0] {
 		t.Errorf("node %d leads, want node %d", got, order[0])
 	}

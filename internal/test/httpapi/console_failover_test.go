@@ -21,7 +21,7 @@ func TestConsoleDoesNotClearAGroupThatHasANewCoordinator(t *testing.T) {
 	listed, err := c.kafka.Admin().Groups(t.Context())
 	must(t, err)
 	at := slices.IndexFunc(c.nodes, func(n *testNode) bool { return n.NodeID() == listed[0].Coordinator })
-	c.nodes[at].stop()
+	c.nodes[at].Stop()
 	c.nodes = slices.Delete(c.nodes, at, at+1)
 
 	var page response

@@ -117,7 +117,7 @@ func TestConsoleOIDCLogin(t *testing.T) {
 	jar, err := cookiejar.New(nil)
 	must(t, err)
 	visit := func(path string) response {
-		r, err := (&http.Client{Jar: jar}).Get(n.url() + path)
+		r, err := (&http.Client{Jar: jar}).Get(n.URL() + path)
 		must(t, err)
 		defer r.Body.Close()
 		body, err := io.ReadAll(r.Body)
@@ -155,7 +155,7 @@ func TestConsoleOIDCLogin(t *testing.T) {
 		logIn(unverified).expect(t, 403, "not accepted")
 	}
 	visit("/console/topics").expect(t, 401, "")
-	if log := n.log.String(); !strings.Contains(log, "discovery of") || strings.Contains(log, "sealed") {
+	if log := n.Log(); !strings.Contains(log, "discovery of") || strings.Contains(log, "sealed") {
 		t.Error("the log lacks the cause, or has the client secret")
 	}
 
@@ -173,7 +173,7 @@ func TestConsoleOIDCLogin(t *testing.T) {
 		logIn(c.issuerFault)
 		visit("/console/topics").expect(t, 200, `"user">`+c.user+"<")
 	}
-	if scope := provider.request.Get("scope"); scope != "openid email groups" || !strings.Contains(n.log.String(), "name="+address+" user=clerk") {
+	if scope := provider.request.Get("scope"); scope != "openid email groups" || !strings.Contains(n.Log(), "name="+address+" user=clerk") {
 		t.Errorf("the scope is %q, or the log does not name the person", scope)
 	}
 }
@@ -205,7 +205,7 @@ func TestOIDCWithoutAuthorizer(t *testing.T) {
 		must(t, err)
 		var status int
 		for _, path := range []string{"/console/login/oidc", "/console/topics"} {
-			r, err := (&http.Client{Jar: jar}).Get(n.url() + path)
+			r, err := (&http.Client{Jar: jar}).Get(n.URL() + path)
 			must(t, err)
 			r.Body.Close()
 			status = r.StatusCode

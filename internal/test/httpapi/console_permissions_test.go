@@ -42,7 +42,7 @@ func TestConsoleHidesActionsUntilTheyAreAllowed(t *testing.T) {
 	c.createConsoleTopic("letters", 1, 1, cluster.Record{Value: []byte("x")})
 	must(t, c.kafka.Admin().Commit(t.Context(), "letters", map[model.Partition]model.Offset{{Topic: "letters"}: 1}))
 	n.submit("admin", "/schemas", "subject", "letters-value", "schema", `"string"`).expectDone(t)
-	standalone := gateway.New(gateway.Options{Backend: remoteBackend{address: n.Bound()[0].Addr.String()}, Log: slog.New(slog.DiscardHandler)})
+	standalone := gateway.New(gateway.Options{Backend: remoteBackend{address: n.Address()}, Log: slog.New(slog.DiscardHandler)})
 	defer standalone.Close()
 	console.Register(standalone, console.Options{})
 

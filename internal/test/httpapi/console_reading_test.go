@@ -235,7 +235,7 @@ func TestConsoleProducesWithoutAReadableRegistry(t *testing.T) {
 	for name, options := range map[string]console.Options{
 		"no registry": {}, "no rights": {Registry: func(context.Context, *gateway.Caller) (*serde.Registry, error) { return registry, nil }},
 	} {
-		standalone := gateway.New(gateway.Options{Backend: remoteBackend{address: c.nodes[0].Bound()[0].Addr.String()}, Log: slog.New(slog.DiscardHandler)})
+		standalone := gateway.New(gateway.Options{Backend: remoteBackend{address: c.nodes[0].Address()}, Log: slog.New(slog.DiscardHandler)})
 		defer standalone.Close()
 		console.Register(standalone, options)
 

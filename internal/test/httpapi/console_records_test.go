@@ -105,7 +105,7 @@ func TestConsoleProducesToAPartitionThatIsNewerThanTheForm(t *testing.T) {
 	}
 	send("0").expectDone(t)
 	must(t, c.kafka.Admin().AddPartitions(t.Context(), "letters", 3))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	send("2").expectDone(t)
 }
 

@@ -154,7 +154,7 @@ func TestConsoleDemandsTheProtocolsRights(t *testing.T) {
 			}
 		}
 		must(t, a.DeleteACLs(t.Context(), denials...))
-		c.awaitMetadata()
+		c.AwaitMetadata()
 	}
 	for pattern, isUnchecked := range unchecked {
 		if isUnchecked {

@@ -40,7 +40,7 @@ func TestConsoleImportsAndExportsTables(t *testing.T) {
 	}
 	upload("id\nlater\n", "file-name", "ids.csv").expect(t, 200, "Imported 1 record")
 	filter = url.QueryEscape(`.value.id != "later" or .value.id.missing`)
-	download, err := http.Get(n.url() + "/console/topics/orders/export?format=csv&filter=" + filter)
+	download, err := http.Get(n.URL() + "/console/topics/orders/export?format=csv&filter=" + filter)
 	must(t, err)
 	defer download.Body.Close()
 	if body, err := io.ReadAll(download.Body); download.StatusCode != 200 || err == nil || !strings.Contains(string(body), "has failed here") {

@@ -59,7 +59,7 @@ func (r response) find(pattern string) (found []string) {
 func (c *testCluster) createConsoleTopic(name string, partitions int32, replicas int16, records ...cluster.Record) {
 	c.t.Helper()
 	must(c.t, c.kafka.Admin().CreateTopics(c.t.Context(), admin.NewTopic{Name: name, Partitions: partitions, Replicas: replicas}))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	c.produceToPartitions(name, records...)
 }
 
@@ -273,14 +273,14 @@ func TestConsoleShowsChainsAndReassignments(t *testing.T) {
 	to := from%3 + 1
 	chain := config.Chain{Name: "castle", From: "k", To: "m", Nodes: []int32{int32(to), int32(from)}}
 	must(t, a.IncrementalAlterConfigs(t.Context(), map[admin.Resource][]admin.Change{{Kind: admin.BrokerResource}: {{Name: config.ChainsKey, Value: chain.String()}}}))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	r := n.page("", "/cluster/chains").expect(t, 200, "castle").expect(t, 200, fmt.Sprint(to, " head")).expect(t, 200, fmt.Sprint(from, " tail"))
 	if got := fmt.Sprint(r.find(`<td class="n">(\d+)</td>`)); got != "[1 1 1]" {
 		t.Errorf("topics, partitions and misplaced partitions: %s", got)
 	}
 
 	n = c.nodes[from-1]
-	c.nodes[to-1].stop() // A replica on a stopped node never catches up, so the reassignment stays in progress.
+	c.nodes[to-1].Stop() // A replica on a stopped node never catches up, so the reassignment stays in progress.
 	must(t, a.Reassign(t.Context(), map[model.Partition][]model.NodeID{{Topic: "letters"}: {to, from}}))
 	eventually.True(t, testTimeout, "the reassignment is listed", func() bool { return strings.Contains(n.page("", "/cluster/reassignments").body, "letters-0") })
 	n.page("", "/cluster/reassignments").expect(t, 200, ">– of ").expect(t, 200, "KiB")
@@ -302,14 +302,14 @@ func TestConsoleDrainsAndRebalances(t *testing.T) {
 		t.Helper()
 		eventually.True(t, testTimeout, "the job ends", func() bool { return strings.Contains(n.page("", next).body, "ompleted") })
 		n.page("", next).expect(t, 200, ">Completed<")
-		c.awaitMetadata()
+		c.AwaitMetadata()
 	}
 	n.page("", "/cluster/nodes/3/drain").expect(t, 200, "1 of 1 replica can move")
 	n.submit("", "/cluster/nodes/3/drain", "throttle", "slow").expect(t, 400, "throttle")
 	awaitJob(n.submit("", "/cluster/nodes/3/drain", "confirm", "yes").expectDone(t))
 	n.page("", "/cluster/nodes/3").expect(t, 200, "up, drained").expect(t, 200, "0 replicas")
 	n.submit("", "/cluster/nodes/3/undrain").expectDone(t)
-	c.awaitMetadata()
+	c.AwaitMetadata()
 
 	plan := n.page("", "/cluster/rebalance").find(`name="plan" value="(\w+)"`)[0]
 	awaitJob(n.submit("", "/cluster/rebalance", "plan", plan, "confirm", "yes").expectDone(t))
@@ -317,7 +317,7 @@ func TestConsoleDrainsAndRebalances(t *testing.T) {
 	n.page("", "/cluster/nodes/3").expect(t, 200, "1 replica<")
 	n.submit("", "/cluster/reassignments/cancel", "confirm", "yes").expectDone(t)
 
-	c.nodes[2].stop()
+	c.nodes[2].Stop()
 	eventually.True(t, testTimeout, "the overview reports the node", func() bool { return strings.Contains(n.page("", "").body, "1 partition is offline.") })
 	n.page("", "/topics?show=unhealthy").expect(t, 200, "1 offline")
 	n.page("", "/topics/letters").expect(t, 200, "Unknown: the records of letters-").expect(t, 200, `class="record"`)

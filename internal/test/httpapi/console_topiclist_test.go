@@ -34,7 +34,7 @@ func TestConsoleListsRetentionAndThroughput(t *testing.T) {
 		admin.NewTopic{Name: "busy", Partitions: 2, Config: map[string]string{"retention.ms": "86400000", "retention.bytes": "1048576"}},
 		admin.NewTopic{Name: "endless", Config: map[string]string{"retention.ms": "-1"}},
 		admin.NewTopic{Name: "keyed", Config: map[string]string{"cleanup.policy": "compact"}}))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	records := func(count int, partition int32, age time.Duration) []cluster.Record {
 		r := cluster.Record{Partition: partition, Key: []byte("k"), Value: make([]byte, 1000), Timestamp: time.Now().Add(-age)}
 		return slices.Repeat([]cluster.Record{r}, count)
@@ -51,7 +51,7 @@ func TestConsoleListsRetentionAndThroughput(t *testing.T) {
 		t.Errorf("the inexact counts are %q, want only that of the compacted topic", counts)
 	}
 
-	standalone := gateway.New(gateway.Options{Backend: remoteBackend{address: n.Bound()[0].Addr.String()}, Log: slog.New(slog.DiscardHandler)})
+	standalone := gateway.New(gateway.Options{Backend: remoteBackend{address: n.Address()}, Log: slog.New(slog.DiscardHandler)})
 	defer standalone.Close()
 	console.Register(standalone, console.Options{})
 	olgaSees := func(operation admin.ACLOperation, want string) {

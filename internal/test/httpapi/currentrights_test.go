@@ -53,7 +53,7 @@ func (c clusterWithIssuer) logIn(groups ...string) func(path string) response {
 	must(c.t, err)
 	n := c.nodes[len(c.nodes)-1]
 	visit := func(path string) response {
-		r, err := (&http.Client{Jar: jar}).Get(n.url() + "/console" + path)
+		r, err := (&http.Client{Jar: jar}).Get(n.URL() + "/console" + path)
 		must(c.t, err)
 		defer r.Body.Close()
 		body, err := io.ReadAll(r.Body)
@@ -176,7 +176,7 @@ func TestEventStreamEndsWithItsRight(t *testing.T) {
 	c := startWithIssuer(t, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, c.nodes[0].url()+"/topics/orders/events?format=json", nil)
+	q, err := http.NewRequestWithContext(ctx, http.MethodGet, c.nodes[0].URL()+"/topics/orders/events?format=json", nil)
 	must(t, err)
 	q.Header.Set("Authorization", strings.TrimPrefix(c.bearer("groups", []string{"data"}), "Authorization: "))
 	stream, err := http.DefaultClient.Do(q)

@@ -83,7 +83,7 @@ func TestCallerHasItsOwnRightsOnEveryNode(t *testing.T) {
 		front.do("amalia:letter", probe+"acls", "").expect(t, 200, "")
 		front.do("olga", probe+"acls", "").expect(t, 403, "CLUSTER_AUTHORIZATION_FAILED")
 		front.do("admin", probe+"heartbeat", "").expect(t, 500, "BrokerHeartbeat") // Not even a super user may call inter-broker APIs.
-		if log := c.nodes[id-1].log.String(); !strings.Contains(log, `msg="access denied" component=api user=olga host=127.0.0.1`) {
+		if log := c.nodes[id-1].Log(); !strings.Contains(log, `msg="access denied" component=api user=olga host=127.0.0.1`) {
 			t.Errorf("node %d has not audited the denial", id)
 		}
 		front.do("olga", fmt.Sprintf("POST /probe/%d/echo", id), "hello").expect(t, 200, fmt.Sprintf("node %d, user olga, host 127.0.0.1, body hello", id))
@@ -97,7 +97,7 @@ func TestCallerHasItsOwnRightsOnEveryNode(t *testing.T) {
 	front.do("", "GET /probe/1/acls", "", "Authorization: Bearer a.b.c").expect(t, 401, "invalid credentials")
 
 	must(t, c.kafka.Admin().SetPassword(t.Context(), "amalia", "changed", admin.ScramSHA256))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	front.do("amalia:letter", "GET /probe/1/acls", "").expect(t, 401, "")
 	front.do("amalia:changed", "GET /probe/1/acls", "").expect(t, 200, "")
 }
@@ -128,7 +128,7 @@ func TestGatewayGuards(t *testing.T) {
 	n.do("", "PUT /probe/1/echo", "").expect(t, 405, "only POST")
 
 	for setting, status := range map[string]int{"http.api.enable=false": 404, "http.login=ops:secret": 401} {
-		other := startNode(t, []string{"log.dirs=" + t.TempDir(), "listeners=PLAINTEXT://127.0.0.1:0", "http.listen=127.0.0.1:0", setting})
+		other := startNode(t, setting)
 		(&testCluster{t: t, nodes: []*testNode{other}}).addProbeRoutes()
 		other.do("", echo, "").expect(t, status, "")
 		other.do("", "GET /live", "").expect(t, 200, "")

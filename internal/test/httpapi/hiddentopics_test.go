@@ -28,7 +28,7 @@ func TestClusterCommandsCountTopicsThatTheUserMayNotDescribe(t *testing.T) {
 		admin.NewTopic{Name: "letters", Placed: [][]model.NodeID{{3}}}, admin.NewTopic{Name: "salaries", Placed: [][]model.NodeID{{3}, {3}}}))
 	c.allow(admin.ACL{Resource: admin.ACLResourceCluster, Name: "kafka-cluster", Principal: "User:olga", Operation: admin.ACLOperationAll})
 	c.allow(admin.ACL{Resource: admin.ACLResourceTopic, Name: "letters", Principal: "User:olga", Operation: admin.ACLOperationDescribe})
-	client, err := barnabas.Dial(ctx, c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.Plain("olga", "secret")))
+	client, err := barnabas.Dial(ctx, c.nodes[0].Address(), barnabas.SASL(sasl.Plain("olga", "secret")))
 	must(t, err)
 	defer client.Close()
 	olga := client.Admin()
@@ -54,7 +54,7 @@ func TestClusterCommandsCountTopicsThatTheUserMayNotDescribe(t *testing.T) {
 	expect("status", []any{h.DescribeSurvival(), h.Warnings, h.Balancer}, "This leaves out the topics that you may not describe.")
 	c.nodes[0].page("admin", "").expect(t, 200, "Does not survive the loss of").expect(t, 200, "2 partitions would be offline")
 
-	c.nodes[2].stop()
+	c.nodes[2].Stop()
 	eventually.True(t, testTimeout, "the health report has the offline partitions", func() bool {
 		h, err := health.Examine(ctx, olga.Cluster(), time.Now())
 		return err == nil && h.Leaderless == 2 && h.Node(3).Fenced && h.Node(3).Copies == 2

@@ -76,7 +76,7 @@ func TestSchemaSettingsCanBeUndone(t *testing.T) {
 			t.Errorf("%s, then %+v: got %s, want %s", request, plan.Steps, state(), want)
 		}
 	}
-	if all, _ := json.Marshal(c.awaitHistory(history.Query{})); strings.Contains(string(all)+n.log.String(), "hunter2") {
+	if all, _ := json.Marshal(c.awaitHistory(history.Query{})); strings.Contains(string(all)+n.Log(), "hunter2") {
 		t.Error("a subject's metadata is on record")
 	}
 }

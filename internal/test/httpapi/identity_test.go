@@ -28,14 +28,15 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/test/eventually"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/internal/web/nodeweb"
 	"github.com/barnabas-log/barnabas/model"
 )
 
 // startAlone starts a single node without a Kafka client.
 func startAlone(t *testing.T, settings ...string) *testCluster {
-	n := startNode(t, append([]string{"node.id=1", "log.dirs=" + t.TempDir(), "durability=os", "http.listen=127.0.0.1:0"}, settings...))
-	c := &testCluster{t: t, nodes: []*testNode{n}}
+	n := startNode(t, settings...)
+	c := &testCluster{Cluster: testnode.Cluster{n.Node}, t: t, nodes: []*testNode{n}}
 	c.addProbeRoutes()
 	return c
 }
@@ -173,11 +174,8 @@ func TestNodeWithoutHTTPAPIIsAClearError(t *testing.T) {
 		}
 	}()
 	c := startCluster(t, 1)
-	old := startNode(t, []string{
-		"node.id=2", "log.dirs=" + t.TempDir(), "durability=os", "http.listen=127.0.0.1:0", "controlled.shutdown.enable=false", "listeners=PLAINTEXT://127.0.0.1:0",
-		"advertised.listeners=PLAINTEXT://" + relay.Addr().String(), "cluster.join=" + c.nodes[0].Bound()[0].Addr.String(),
-	})
-	addresses <- old.Bound()[0].Addr.String()
+	old := startNode(t, "node.id=2", "advertised.listeners=PLAINTEXT://"+relay.Addr().String(), "cluster.join="+c.nodes[0].Address())
+	addresses <- old.Address()
 	c.addProbeRoutes()
 	n := c.nodes[0]
 	eventually.True(t, testTimeout, "node 2 has joined", func() bool { return n.do("", "GET /brokers", "").body == `{"brokers":[1,2]}` })
@@ -291,7 +289,7 @@ func TestStreamsEndWhenTheUserIsDeleted(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	open := func(method, path string, body io.Reader) io.ReadCloser {
-		q, err := http.NewRequestWithContext(ctx, method, c.nodes[0].url()+path, body)
+		q, err := http.NewRequestWithContext(ctx, method, c.nodes[0].URL()+path, body)
 		must(t, err)
 		q.SetBasicAuth("amalia", "secret")
 		q.Header.Set("Content-Type", "application/json")

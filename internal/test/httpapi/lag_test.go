@@ -33,7 +33,7 @@ func TestLagIsTheSameEverywhere(t *testing.T) {
 	must(t, err)
 	c.allow(admin.ACL{Resource: admin.ACLResourceGroup, Name: "*", Principal: "User:olga", Operation: admin.ACLOperationDescribe})
 	c.allow(admin.ACL{Resource: admin.ACLResourceTopic, Name: "orders", Principal: "User:olga", Operation: admin.ACLOperationDescribe})
-	olga, err := barnabas.Dial(ctx, c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.Plain("olga", "secret")))
+	olga, err := barnabas.Dial(ctx, c.nodes[0].Address(), barnabas.SASL(sasl.Plain("olga", "secret")))
 	must(t, err)
 	defer olga.Close()
 

@@ -24,7 +24,7 @@ func TestMirrorBetweenSecuredClusters(t *testing.T) {
 	must(t, source.kafka.Admin().Commit(ctx, "readers", map[model.Partition]model.Offset{orders: 1}))
 	source.nodes[0].do("admin", "POST /subjects/orders-value/versions", `{"schema":"\"string\""}`).expect(t, 200, `"id":1`)
 	target.expectApply(`topic-rules: {"*": {partitions: [7]}}`, "<nil>") // Mirrors are exempt.
-	hans, err := barnabas.Dial(ctx, n.Bound()[0].Addr.String(), barnabas.SASL(sasl.Plain("hans", "secret")))
+	hans, err := barnabas.Dial(ctx, n.Address(), barnabas.SASL(sasl.Plain("hans", "secret")))
 	must(t, err)
 	defer hans.Close()
 
@@ -35,7 +35,7 @@ func TestMirrorBetweenSecuredClusters(t *testing.T) {
 		t.Helper()
 		r, err := mirror.Send(ctx, hans.Cluster(), mirror.Command{
 			Op: op, Name: "old", Credentials: fmt.Appendf(nil, `{"sasl":{"mechanism":"PLAIN","user":"olga","password":%q}}`, password),
-			Definition: &metadata.Mirror{Source: []string{source.nodes[0].Bound()[0].Addr.String()}, Topics: "orders|<b>", Groups: ".*"},
+			Definition: &metadata.Mirror{Source: []string{source.nodes[0].Address()}, Topics: "orders|<b>", Groups: ".*"},
 		})
 		if got := fmt.Sprintf("%+v %v", r, err); !strings.Contains(got, want) || strings.Contains(got, "secret") {
 			t.Fatalf("%s: got %s, want %q and no password", op, got, want)
@@ -85,7 +85,7 @@ func TestFailoverGivesNoLostSchemaIDToAnotherSchema(t *testing.T) {
 	}
 	source.createConsoleTopic("orders", 1, 1, cluster.Record{Value: []byte("first")})
 	register(source, "string", `"id":1`)
-	send(mirror.Command{Op: mirror.Create, Definition: &metadata.Mirror{Source: []string{source.nodes[0].Bound()[0].Addr.String()}, Topics: "orders"}})
+	send(mirror.Command{Op: mirror.Create, Definition: &metadata.Mirror{Source: []string{source.nodes[0].Address()}, Topics: "orders"}})
 	eventually.True(t, testTimeout, "the schema is copied", func() bool { return strings.Contains(target.nodes[0].do("admin", "GET /subjects", "").body, "string") })
 	send(mirror.Command{Op: mirror.Pause})
 	register(source, "long", `"id":2`)

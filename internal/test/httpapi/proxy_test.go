@@ -97,8 +97,8 @@ func TestBehindProxyWithPathPrefix(t *testing.T) {
 	if got, want := expired.header.Get("HX-Redirect"), prefix+"/console/login?next="+url.QueryEscape("/console/groups?q=a"); got != want {
 		t.Errorf("an expired session leads to %s, want %s", got, want)
 	}
-	for origin, wantSecure := range map[string]bool{proxy.URL: true, n.url(): false} {
-		q, err := http.NewRequest("POST", n.url()+prefix+"/console/login", strings.NewReader("user=admin&password=secret"))
+	for origin, wantSecure := range map[string]bool{proxy.URL: true, n.URL(): false} {
+		q, err := http.NewRequest("POST", n.URL()+prefix+"/console/login", strings.NewReader("user=admin&password=secret"))
 		must(t, err)
 		q.Header = http.Header{"Origin": {origin}, "Content-Type": {"application/x-www-form-urlencoded"}}
 		r, err := http.DefaultTransport.RoundTrip(q)

@@ -12,9 +12,9 @@ import (
 
 func (n *testNode) importFrom(t *testing.T, source *testNode, reusesIDs bool) (steps int, _ error) {
 	t.Helper()
-	from, err := serde.New(source.url(), time.Minute)
+	from, err := serde.New(source.URL(), time.Minute)
 	must(t, err)
-	to, err := serde.New(n.url(), time.Minute)
+	to, err := serde.New(n.URL(), time.Minute)
 	must(t, err)
 	plan, err := schemaimport.NewPlan(t.Context(), from, to, reusesIDs)
 	if err != nil {

@@ -107,11 +107,10 @@ func (c *testCluster) deleteAndCompact(reader *testNode) {
 func TestSchemaIDIsNotReusedAfterCompactionAndRestart(t *testing.T) {
 	slowtest.SkipIfShort(t)
 	t.Parallel()
-	dir := "log.dirs=" + t.TempDir()
-	c := startCluster(t, 1, dir, "log.cleaner.backoff.ms=10")
-	c.deleteAndCompact(c.nodes[0])
-	c.nodes[0].stop()
-	n := startNode(t, []string{"node.id=1", dir, "durability=os", "listeners=PLAINTEXT://127.0.0.1:0", "http.listen=127.0.0.1:0"})
+	c := startCluster(t, 1, "log.cleaner.backoff.ms=10")
+	n := c.nodes[0]
+	c.deleteAndCompact(n)
+	n.Restart()
 	eventually.True(t, testTimeout, "the node is ready", func() bool { return n.do("", "GET /ready", "").status == 200 })
 	n.do("", "POST /subjects/next/versions", schemaBody(`"long"`)).expect(t, 200, `"id":8`)
 }

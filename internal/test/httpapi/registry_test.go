@@ -71,7 +71,7 @@ func TestSchemaIDsAreUniqueAndResolveOnEveryNode(t *testing.T) {
 	leader.do("", "DELETE /subjects/gone", "").expect(t, 200, "[1]")
 	leader.do("", "DELETE /subjects/gone?permanent=true", "").expect(t, 200, "[1]")
 	leader.do("", "POST /subjects/last/versions", recordSchema("Last")).expect(t, 200, `"id":26`)
-	leader.stop()
+	leader.Stop()
 	a.do("", "GET /schemas/ids/26", "").expect(t, 200, "Last") // This waits for the election.
 	b.do("", "POST /subjects/next/versions", recordSchema("Next")).expect(t, 200, `"id":27`)
 	a.do("", "POST /subjects/again/versions", recordSchema("Last")).expect(t, 200, `"id":26`)

@@ -18,7 +18,7 @@ func TestRegistryOverKafkaConnectionActsAsItsUser(t *testing.T) {
 	c := startCluster(t, 1, secured...)
 	const topic, write = 2, 4
 	c.allow(admin.ACL{Resource: topic, Name: "letters", Principal: "User:olga", Host: "*", Operation: write})
-	olga, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.Plain("olga", "secret")))
+	olga, err := barnabas.Dial(t.Context(), c.nodes[0].Address(), barnabas.SASL(sasl.Plain("olga", "secret")))
 	must(t, err)
 	defer olga.Close()
 	transport, err := tunnel.OpenRegistry(t.Context(), olga.Cluster())
@@ -40,8 +40,8 @@ func TestRegistryOverKafkaConnectionActsAsItsUser(t *testing.T) {
 func TestRegistryIsNotOfferedOverKafkaWhereHTTPIsClosed(t *testing.T) {
 	t.Parallel()
 	for _, setting := range []string{"http.api.enable=false", "http.login=ops:secret"} {
-		n := startNode(t, []string{"log.dirs=" + t.TempDir(), "listeners=PLAINTEXT://127.0.0.1:0", "http.listen=127.0.0.1:0", setting})
-		client, err := barnabas.Dial(t.Context(), n.Bound()[0].Addr.String())
+		n := startNode(t, setting)
+		client, err := barnabas.Dial(t.Context(), n.Address())
 		must(t, err)
 		if _, err := tunnel.OpenRegistry(t.Context(), client.Cluster()); !errors.Is(err, tunnel.ErrNotSupported) {
 			t.Errorf("%s: %v", setting, err)

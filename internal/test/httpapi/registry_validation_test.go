@@ -26,7 +26,7 @@ func TestProducedRecordsAreValidated(t *testing.T) {
 	for name, settings := range topics {
 		must(t, c.kafka.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: name, Partitions: 3, Config: settings}))
 	}
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	produce := func(r barnabas.Record, want string) {
 		t.Helper()
 		for range 3 {
@@ -66,7 +66,7 @@ func TestRejectionNamesUpToAHundredInvalidRecords(t *testing.T) {
 	c := startCluster(t, 1)
 	strict := admin.NewTopic{Name: "strict", Partitions: 1, Config: map[string]string{"value.schema.validation": "id"}}
 	must(t, c.kafka.Admin().CreateTopics(t.Context(), strict))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	c.nodes[0].do("", "POST /subjects/strict-value/versions", schemaBody(`"string"`)).expect(t, 200, `"id":1`)
 
 	builder := record.NewBuilder(record.BuilderOptions{})

@@ -50,7 +50,7 @@ func TestNumberingOfNestedMessagesIsExplained(t *testing.T) {
 	value := base64.StdEncoding.EncodeToString([]byte{0, 0, 0, 0, 1, 4, 0, 2, 8, 7})
 	n.do("", "POST /topics/t", `{"records":[{"value":"`+value+`","partition":0}]}`, "Content-Type: application/vnd.kafka.binary.v2+json").expect(t, 200, "")
 	n.pollFirstPartition("t", "protobuf").expect(t, 200, `{"refunded":7}`)
-	if log := n.log.String(); !strings.Contains(log, "may be Event.Paid") {
+	if log := n.Log(); !strings.Contains(log, "may be Event.Paid") {
 		t.Errorf("the log has no warning:\n%s", log)
 	}
 }
@@ -99,7 +99,7 @@ func TestRecordWithoutKeyStoresNoneInACompactedTopic(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
 	must(t, c.kafka.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: "state", Partitions: 1, Config: map[string]string{"cleanup.policy": "compact"}}))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	post := func(records string) response {
 		return c.nodes[0].do("", "POST /topics/state", `{"records":[`+records+`]}`, "Content-Type: application/vnd.kafka.json.v2+json")
 	}

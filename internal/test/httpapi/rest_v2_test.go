@@ -30,7 +30,7 @@ const (
 func (c *testCluster) createRESTTopic(name string, partitions int32) {
 	c.t.Helper()
 	must(c.t, c.kafka.Admin().CreateTopics(c.t.Context(), admin.NewTopic{Name: name, Partitions: partitions}))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 }
 
 // storedRecords reads the first n records of a topic with the Kafka protocol.
@@ -101,7 +101,7 @@ func TestProduceV2(t *testing.T) {
 	// A pooled producer must use added partitions at once.
 	n.do("", "POST /topics/letters", `{"records":[{"value":1}]}`, jsonRecords).expect(t, 200, `"offset":3`)
 	must(t, c.kafka.Admin().AddPartitions(t.Context(), "letters", 7))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	for _, key := range []string{"a", "b", "c"} {
 		want := produce.JavaPartitioner(&cluster.Record{Key: []byte(`"` + key + `"`)}, 7)
 		n.do("", "POST /topics/letters", `{"records":[{"key":"`+key+`"}]}`, jsonRecords).expect(t, 200, fmt.Sprintf(`"partition":%d,`, want))
@@ -132,7 +132,7 @@ func TestConsumerInstanceOnEveryNode(t *testing.T) {
 	const partition = `{"partitions":[{"topic":"letters","partition":0}]}`
 	do("POST /topics/letters", `{"records":[{"value":1},{"value":2},{"value":3},{"value":4}]}`, jsonRecords).expect(t, 200, `"offset":3`)
 	config := `{"name":"k","format":"json","auto.offset.reset":"earliest","auto.commit.enable":"false"}`
-	do("POST /consumers/castle", config).expect(t, 200, `{"instance_id":"k","base_uri":"`+c.nodes[turn%3].url()+k[1:]+`"}`)
+	do("POST /consumers/castle", config).expect(t, 200, `{"instance_id":"k","base_uri":"`+c.nodes[turn%3].URL()+k[1:]+`"}`)
 	for _, n := range c.nodes {
 		do("POST /consumers/castle", config).expect(t, 409, "40902")
 		n.do("hans", "GET"+k+"/records", "").expect(t, 404, "40403")
@@ -177,7 +177,7 @@ func TestConsumerInstanceOnEveryNode(t *testing.T) {
 	// A poll whose client has disconnected must not consume the next record, whichever node received the poll.
 	for i, n := range c.nodes {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		q, err := http.NewRequestWithContext(ctx, "GET", n.url()+k[1:]+"/records?timeout=50000", nil)
+		q, err := http.NewRequestWithContext(ctx, "GET", n.URL()+k[1:]+"/records?timeout=50000", nil)
 		must(t, err)
 		q.SetBasicAuth("olga", "secret")
 		if _, err := http.DefaultClient.Do(q); err == nil {
@@ -208,7 +208,7 @@ func TestConsumerInstanceOnEveryNode(t *testing.T) {
 	do("GET"+generated+"/records?count=1", "").expectValues(t, "3")
 	do("GET"+generated+"/subscription", "").expect(t, 200, `{"topics":["letters"]}`)
 	do("GET"+generated+"/records?count=1", "").expectValues(t, "4")
-	c.nodes[2].stop()
+	c.nodes[2].Stop()
 	committed, err := c.kafka.Admin().Committed(t.Context(), "castle", false)
 	if got := committed[model.Partition{Topic: "letters"}]; err != nil || got != 3 {
 		t.Errorf("committed offset %d, %v; want 3", got, err)
@@ -242,7 +242,7 @@ func TestOtherSitesCannotPollAnInstance(t *testing.T) {
 	for _, headers := range [][]string{{browser}, {browser, "Referer: http://example.com/"}, {"Origin: http://example.com"}, {"Origin: null"}} {
 		n.do("", "GET"+instance+"/records", "", headers...).expect(t, 403, "cross-origin")
 	}
-	for _, proof := range []string{"Referer: " + n.url() + "/page", "X-Requested-With: fetch", "Sec-Fetch-Site: same-origin"} {
+	for _, proof := range []string{"Referer: " + n.URL() + "/page", "X-Requested-With: fetch", "Sec-Fetch-Site: same-origin"} {
 		n.do("", "GET"+instance+"/subscription", "", browser, proof).expect(t, 200, "letters")
 	}
 	n.do("", "GET"+instance+"/records", "").expect(t, 200, `"offset":0`)
@@ -258,7 +258,7 @@ func (n *testNode) openEvents(lastEventID, path string) *eventReader {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(n.t.Context(), testTimeout)
 	n.t.Cleanup(cancel)
-	q, err := http.NewRequestWithContext(ctx, "GET", n.url()+path, nil)
+	q, err := http.NewRequestWithContext(ctx, "GET", n.URL()+path, nil)
 	must(n.t, err)
 	q.Header.Set("Last-Event-ID", lastEventID)
 	r, err := http.DefaultClient.Do(q)
@@ -320,7 +320,7 @@ func TestReadWithoutInstance(t *testing.T) {
 	n.do("", "GET "+events, "", "Last-Event-ID: 1,2,3").expect(t, 400, "Last-Event-ID")
 	n.do("", "GET "+events, "", "Last-Event-ID: -1").expect(t, 400, "Last-Event-ID")
 
-	n.stop()
+	n.Stop()
 	for live.lines.Scan() {
 	}
 	if err := live.lines.Err(); err != nil {
@@ -361,7 +361,7 @@ func TestConsumerSkipsNothingWhenTheForwardingNodeStops(t *testing.T) {
 	c := startCluster(t, 2)
 	host, forwarder := c.nodes[0], c.nodes[1]
 	must(t, c.kafka.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: "letters", Placed: [][]model.NodeID{{1}}}))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	var created struct {
 		ID string `json:"instance_id"`
 	}
@@ -380,7 +380,7 @@ func TestConsumerSkipsNothingWhenTheForwardingNodeStops(t *testing.T) {
 	g, err := nodeweb.Of(forwarder).Gateway()
 	must(t, err)
 	g.Handle("GET /killed", func(w http.ResponseWriter, r *http.Request, caller *gateway.Caller) error {
-		q, err := http.NewRequestWithContext(r.Context(), "GET", host.url()+poll, nil)
+		q, err := http.NewRequestWithContext(r.Context(), "GET", host.URL()+poll, nil)
 		if err != nil {
 			return err
 		}
@@ -392,7 +392,7 @@ func TestConsumerSkipsNothingWhenTheForwardingNodeStops(t *testing.T) {
 	forwarder.do("", "GET /killed", "").expectValues(t, "2")
 	host.do("", "GET "+poll, "").expectValues(t, "2")
 
-	q, err := http.NewRequestWithContext(t.Context(), "GET", forwarder.url()+poll, nil)
+	q, err := http.NewRequestWithContext(t.Context(), "GET", forwarder.URL()+poll, nil)
 	must(t, err)
 	var polling sync.WaitGroup
 	polling.Go(func() {
@@ -401,7 +401,7 @@ func TestConsumerSkipsNothingWhenTheForwardingNodeStops(t *testing.T) {
 		}
 	})
 	time.Sleep(200 * time.Millisecond) // The poll reaches the host.
-	forwarder.stop()
+	forwarder.Stop()
 	polling.Wait()
 	produce("3")
 	host.do("", "GET "+poll, "").expectValues(t, "3")

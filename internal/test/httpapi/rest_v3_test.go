@@ -125,7 +125,7 @@ func TestEveryOperationMatchesOpenAPI(t *testing.T) {
 	v3 := " /v3/clusters/" + n.ClusterID()
 	api.do("GET /openapi.json", "", 200, "")
 	api.do("GET /v3/clusters", "", 200, `"kind":"KafkaClusterList"`)
-	api.do("GET"+v3, "", 200, `"topics":{"related":"`+n.url()+v3[1:]+`/topics"}`)
+	api.do("GET"+v3, "", 200, `"topics":{"related":"`+n.URL()+v3[1:]+`/topics"}`)
 	api.do("GET /v3/clusters/other/topics", "", 404, n.ClusterID())
 	api.do("GET"+v3+"/brokers", "", 200, `"broker_id":3,"host":"127.0.0.1"`)
 	api.do("GET"+v3+"/brokers/3", "", 200, `"resource_name":"crn:///kafka=`+n.ClusterID()+`/broker=3"`)
@@ -139,7 +139,7 @@ func TestEveryOperationMatchesOpenAPI(t *testing.T) {
 	// A reassignment to a broker that is down stays in progress.
 	api.do("POST"+v3+"/topics", `{"topic_name":"moving","replicas_assignments":[{"partition_id":0,"broker_ids":[1]}]}`, 201, "")
 	api.do("GET"+v3+"/topics/moving/partitions/0/reassignment", "", 404, "not being reassigned")
-	c.nodes[2].stop()
+	c.nodes[2].Stop()
 	must(t, c.kafka.Admin().Reassign(t.Context(), map[model.Partition][]model.NodeID{{Topic: "moving"}: {3}}))
 	for _, path := range []string{"-/partitions/-", "moving/partitions/-", "moving/partitions/0"} {
 		api.await("GET"+v3+"/topics/"+path+"/reassignment", `"adding_replicas":[3],"removing_replicas":[1]`)
@@ -278,7 +278,7 @@ func TestStreamingProduce(t *testing.T) {
 	defer cancel()
 	body, sender := io.Pipe()
 	defer sender.Close()
-	q, err := http.NewRequestWithContext(ctx, "POST", n.url()+path, body)
+	q, err := http.NewRequestWithContext(ctx, "POST", n.URL()+path, body)
 	must(t, err)
 	go fmt.Fprintln(sender, `{"key":{"type":"STRING","data":"k"},"value":{"type":"JSON","data":{"n": 9007199254740993}},"headers":[{"name":"h","value":"dg=="}],"timestamp":"2021-02-05T19:14:42Z"}`)
 	r, err := http.DefaultClient.Do(q)

@@ -38,7 +38,7 @@ func (c *testCluster) applyText(text string, o apply.Options) (string, error) {
 	}
 	_, err = plan.Run(ctx, target)
 	must(c.t, err)
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	var lines []string
 	for _, s := range plan.Steps {
 		lines = slices.Concat(lines, s.Changes, s.Risks, s.Notes)
@@ -55,7 +55,7 @@ func (c *testCluster) expectApply(text, want string) {
 }
 
 func (n *testNode) dial(m sasl.Mechanism) *admin.Client {
-	client, err := barnabas.Dial(n.t.Context(), n.Bound()[0].Addr.String(), barnabas.SASL(m))
+	client, err := barnabas.Dial(n.t.Context(), n.Address(), barnabas.SASL(m))
 	must(n.t, err)
 	n.t.Cleanup(func() { client.Close() })
 	return client.Admin()
@@ -127,14 +127,14 @@ func TestReservedUserIsReachedOnlyByPasswordOrGroup(t *testing.T) {
 
 		jar, err := cookiejar.New(nil)
 		must(t, err)
-		login, err := (&http.Client{Jar: jar}).Get(n.url() + n.page("", "/topics").find(`href="([^"]*)">Log in with single`)[0])
+		login, err := (&http.Client{Jar: jar}).Get(n.URL() + n.page("", "/topics").find(`href="([^"]*)">Log in with single`)[0])
 		must(t, err)
 		login.Body.Close()
 		if login.StatusCode != c.loginStatus {
 			t.Errorf("the console login of %s in the group %s has the status %d, want %d", c.name, c.group, login.StatusCode, c.loginStatus)
 		}
 	}
-	if !strings.Contains(n.log.String(), "which is in sasl.oauthbearer.reserved.users") {
+	if !strings.Contains(n.Log(), "which is in sasl.oauthbearer.reserved.users") {
 		t.Error("the log does not name the setting that has rejected the user")
 	}
 }
@@ -166,7 +166,7 @@ func TestRoleOfAClaim(t *testing.T) {
 		return response{r.StatusCode, r.Header, string(body)}
 	}
 	for _, n := range c.nodes {
-		read(browser.Get(n.url() + n.page("", "/topics").find(`href="([^"]*)">Log in with single`)[0]))
+		read(browser.Get(n.URL() + n.page("", "/topics").find(`href="([^"]*)">Log in with single`)[0]))
 	}
 	client := c.nodes[1].dial(sasl.OAuthBearer(func(context.Context) (string, error) { return token, nil }, nil))
 	c.expectApply(`{topics: {orders: {partitions: 3}}, acls: [{principal: "Role:analysts", topic: "orders*", allow: [all]}]}`, "<nil>")
@@ -183,7 +183,7 @@ func TestRoleOfAClaim(t *testing.T) {
 			bearer, name := "Authorization: Bearer "+token, fmt.Sprintf("orders-%d-%d", round, i)
 			n.do("", "GET /topics/orders/partitions/0/offsets", "", bearer).expect(t, r.status, "")
 			n.do("", "POST /subjects/"+name+"-value/versions", `{"schema":"\"int\""}`, bearer).expect(t, r.status, "")
-			read(browser.PostForm(n.url()+"/console/topics", url.Values{"name": {name}})).expect(t, r.status, "")
+			read(browser.PostForm(n.URL()+"/console/topics", url.Values{"name": {name}})).expect(t, r.status, "")
 		}
 	}
 	if entries := c.awaitHistory(history.Query{User: "frieda@example.com"}); len(entries) != 3 || entries[0].User != "viewer" {

@@ -36,7 +36,7 @@ func (c *testCluster) startAtEarliest(group string) {
 	must(c.t, c.kafka.Admin().IncrementalAlterConfigs(c.t.Context(), map[admin.Resource][]admin.Change{
 		{Kind: admin.GroupResource, Name: group}: {{Name: "share.auto.offset.reset", Value: "earliest"}},
 	}))
-	c.awaitMetadata()
+	c.AwaitMetadata()
 }
 
 func jobs(values ...string) (records []cluster.Record) {
@@ -231,9 +231,9 @@ func TestShareGroupSurvivesARestart(t *testing.T) {
 			return len(seen) > round*perRound
 		})
 		if round == 0 {
-			c.nodes[1].stop()
+			c.nodes[1].Stop()
 		} else if round == 1 {
-			c.nodes[1] = startNode(t, c.nodes[1].settings)
+			c.nodes[1].Restart()
 		}
 	}
 	eventually.True(t, testTimeout, "every job is acknowledged", func() bool {

@@ -20,7 +20,7 @@ func startWithSuperUsers(t *testing.T, others ...string) *testCluster {
 	for _, user := range users {
 		must(t, c.kafka.Admin().SetPassword(t.Context(), user, "secret", admin.ScramSHA256))
 	}
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	return c
 }
 
@@ -56,7 +56,7 @@ func TestUndoDoesNotRemoveTheLastSuperUser(t *testing.T) {
 	c.run("admin", "history", "undo", "user", "admin", "--since", "-1h", "--yes").expect(t, 1, lockoutRefusal)
 
 	c.run("admin", "user", "add", "olga", "-p", "castle").expect(t, 0, "olga")
-	c.awaitMetadata()
+	c.AwaitMetadata()
 	c.run("admin", "history", "undo", "user", "olga", "--since", "-1h", "--yes").expect(t, 0, "any delegation token of olga still authenticates")
 }
 
@@ -66,7 +66,7 @@ func TestUserThatAnotherOwnerListsStays(t *testing.T) {
 	applyAs := func(owner, users string) response {
 		file := filepath.Join(t.TempDir(), "users.yaml")
 		must(t, os.WriteFile(file, []byte("users: "+users), 0o600))
-		defer c.awaitMetadata()
+		defer c.AwaitMetadata()
 		return c.run("admin", "user", "apply", "--owner", owner, file).expect(t, 0, "")
 	}
 	const olga = "[{name: olga, acls: [{operations: [read], type: topic, name: audit}]}]"

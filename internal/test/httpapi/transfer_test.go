@@ -55,7 +55,7 @@ func TestCopyWithoutRightsDoesNotPromiseToResume(t *testing.T) {
 		c.createConsoleTopic(topic, 1, 1, cluster.Record{})
 		c.allow(admin.ACL{Resource: admin.ACLResourceTopic, Name: topic, Principal: "User:olga", Operation: admin.ACLOperationAll})
 	}
-	client, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.Plain("olga", "secret")))
+	client, err := barnabas.Dial(t.Context(), c.nodes[0].Address(), barnabas.SASL(sasl.Plain("olga", "secret")))
 	must(t, err)
 	defer client.Close()
 	olga := client.Cluster()
@@ -78,7 +78,7 @@ func TestExportFailsIfRecordsAreDeletedMeanwhile(t *testing.T) {
 	// The topic is larger than the read-ahead and the sockets' buffers together.
 	records := slices.Repeat([]cluster.Record{{Value: bytes.Repeat([]byte("x"), 900<<10)}}, 40)
 	c.createConsoleTopic("letters", 1, 1, records...)
-	download, err := http.Get(c.nodes[0].url() + "/console/topics/letters/export?format=records")
+	download, err := http.Get(c.nodes[0].URL() + "/console/topics/letters/export?format=records")
 	must(t, err)
 	defer download.Body.Close()
 	_, err = c.kafka.Admin().DeleteRecords(t.Context(), map[model.Partition]model.Offset{{Topic: "letters"}: 39})

@@ -68,7 +68,7 @@ func TestUndoChecksTheRightsOfAllSteps(t *testing.T) {
 	letters := admin.Resource{Kind: admin.TopicResource, Name: "letters"}
 	must(t, c.kafka.Admin().IncrementalAlterConfigs(ctx, map[admin.Resource][]admin.Change{letters: {{Name: "segment.ms", Value: "777777"}}}))
 	c.createConsoleTopic("parcels", 1, 1)
-	olga, err := barnabas.Dial(ctx, c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.Plain("olga", "secret")))
+	olga, err := barnabas.Dial(ctx, c.nodes[0].Address(), barnabas.SASL(sasl.Plain("olga", "secret")))
 	must(t, err)
 	defer olga.Close()
 	page, err := history.Fetch(ctx, olga.Cluster(), history.Query{Limit: 2}, nil)
@@ -93,7 +93,7 @@ func TestConsoleUndeletesAndUndoesWithTheUsersRights(t *testing.T) {
 		n.submit("olga", action, "id", id, "confirm", "letters").expect(t, 403, "")
 		n.submit("admin", action, "id", id, "confirm", "yes").expect(t, 400, "confirmation")
 		n.submit("admin", action, "id", id, "confirm", "letters").expectDone(t)
-		c.awaitMetadata()
+		c.AwaitMetadata()
 	}
 	submit("/deleted-topics/undelete", "/deleted-topics")
 	n.page("admin", "/topics/letters").expect(t, 200, "Dear K.")

@@ -2,7 +2,6 @@ package limits
 
 import (
 	"fmt"
-	"log/slog"
 	"net"
 	"strconv"
 	"strings"
@@ -11,11 +10,9 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/broker"
-	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/test/iocount"
 	"github.com/barnabas-log/barnabas/internal/test/slowtest"
-	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/internal/web/nodeconsole"
 )
 
@@ -94,26 +91,16 @@ func check(t *testing.T, name string, s shape, limit, multiple int, prepare func
 // allocatedBy counts the whole process, so nothing in this package runs in parallel.
 func allocatedBy(do func()) int64 { return new(iocount.Counter).Measure(do).AllocatedBytes }
 
-type node struct {
-	*broker.Broker
-	config *config.Broker
-}
+type node struct{ *testnode.Node }
 
 // startNode returns a node with a client listener, a controller listener, and the topics "t" and "written".
 func startNode(t *testing.T, settings ...string) node {
 	t.Helper()
-	cfg, _, err := config.Load(config.Sources{Options: append([]string{
-		"node.id=1", "log.dirs=" + t.TempDir(), "durability=os", "http.listen=127.0.0.1:0", "controlled.shutdown.enable=false",
+	settings = append([]string{
 		"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "controller.listener.names=CONTROLLER",
-		"offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0",
 		fmt.Sprint("http.api.max.body.bytes=", maxBodyBytes), fmt.Sprint("socket.request.max.bytes=", maxFrameBytes),
-	}, settings...)})
-	must(t, err)
-	b, err := broker.Start(broker.Options{Config: cfg, FS: vfs.OS{}, Now: time.Now, Log: slog.New(slog.DiscardHandler), NewFrontend: nodeconsole.NewFrontend})
-	must(t, err)
-	t.Cleanup(func() { must(t, b.Stop()) })
-
-	n := node{b, cfg}
+	}, settings...)
+	n := node{testnode.Start(t, testnode.Options{Settings: settings, NewFrontend: nodeconsole.NewFrontend})}
 	client, err := barnabas.Dial(t.Context(), n.address(clientListener))
 	must(t, err)
 	defer client.Close()

@@ -95,7 +95,7 @@ func walkRoutes(t *testing.T) {
 	api.mustPost("/consumers/g", "application/json", `{"name":"i"}`)
 	api.mustPost("/topics/t", jsonRecords, `{"records":[{"value":1}]}`)
 
-	for _, pattern := range slices.Concat(httpapi.Patterns(n.config), g.Patterns(), g.PagePatterns()) {
+	for _, pattern := range slices.Concat(httpapi.Patterns(n.Config), g.Patterns(), g.PagePatterns()) {
 		method, path, _ := strings.Cut(pattern, " ")
 		if plain := strings.TrimSuffix(strings.Replace(pattern, "/contexts/{context}", "", 1), "/{$}"); plain != pattern && slices.Contains(g.Patterns(), plain) {
 			continue // Both have the same handler.

@@ -93,6 +93,12 @@ func TestBarnabastestLinksNeitherTheConsoleNorACloudSDK(t *testing.T) {
 	}
 }
 
+func TestTestnodeLinksNeitherTheConsoleNorACloudSDK(t *testing.T) {
+	for _, link := range forbiddenLinks(loadRepository(t), "internal/test/testnode", false, consoleAndCloud) {
+		t.Errorf("every test that starts a node would link more: %s", link)
+	}
+}
+
 // The go command runs a test again if a package that it links has changed, or a file that it has read.
 func TestSimulationsDependOnNeitherTheConsoleNorTheCommands(t *testing.T) {
 	tree := loadRepository(t)

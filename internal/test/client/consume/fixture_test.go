@@ -12,10 +12,10 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/barnabastest"
-	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -49,15 +49,7 @@ func inVirtualTime(t *testing.T, f func(*testing.T, endpoint)) {
 // privateBroker starts a broker without a port, because a socket would stop virtual time.
 func privateBroker(t *testing.T) endpoint {
 	t.Helper()
-	b, err := broker.Start(t.Context(), broker.Options{Private: true, Settings: map[string]string{"offsets.topic.num.partitions": "1"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := b.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	b := testnode.StartPrivate(t)
 	return endpoint{b.Address(), conn.Options{Dial: b.Dial}}
 }
 
