@@ -28,8 +28,12 @@ type noConsole struct{}
 const noConsoleAdvice = "a test broker has no console: start the broker with broker.Start"
 
 func (noConsole) CheckSettings(c *config.Broker) error {
+	const prefix = "http.console."
+	if !c.SetsAny(prefix) { // Describing all settings would take a third of the broker's start.
+		return nil
+	}
 	for _, s := range c.Effective() {
-		if strings.HasPrefix(s.Key, "http.console.") && c.SetsAny(s.Key) {
+		if strings.HasPrefix(s.Key, prefix) && c.SetsAny(s.Key) {
 			return fmt.Errorf("%s cannot be set, because %s", s.Key, noConsoleAdvice)
 		}
 	}
