@@ -1,6 +1,6 @@
 // Package bench measures the throughput and latency of a broker, and the hardware limits of the machine that it runs on.
 //
-// Its tests are in tests/clients/dafka, and tests/bench runs it.
+// Its tests are in internal/test/incident and tests/clients/dafka, and tests/bench runs it.
 package bench
 
 import (
@@ -31,7 +31,7 @@ type Options struct {
 	Rate, Seconds float64
 	// Pid is the process id of a broker on this machine whose CPU time and memory are measured, or 0.
 	Pid int
-	// Conn supplies the TLS configuration, and Timeout limits the requests that prepare and clean up.
+	// Conn supplies the dialer and the TLS configuration, and Timeout limits the requests that prepare and clean up.
 	Conn    conn.Options
 	Timeout time.Duration
 	// Dir is where [Raw] writes its files, and Fsync makes it measure durable writes.

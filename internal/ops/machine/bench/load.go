@@ -15,6 +15,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/lib/tlsname"
@@ -90,7 +91,7 @@ type connectionShare struct {
 	address       string
 	partitions    []int
 	number, total int
-	tls           *tls.Config // nil if connections are not encrypted
+	options       conn.Options // Only TLS and Dial apply.
 }
 
 // ownPartitions returns the partitions that only this connection handles.
@@ -142,7 +143,7 @@ func (l *load) assignPartitions(ctx context.Context) error {
 	for i := range l.shares {
 		at := i % len(leaders)
 		b := leaders[at]
-		l.shares[i] = connectionShare{b.(interface{ Address() string }).Address(), led[b], i / len(leaders), (len(l.shares) - at + len(leaders) - 1) / len(leaders), l.Conn.TLS}
+		l.shares[i] = connectionShare{b.(interface{ Address() string }).Address(), led[b], i / len(leaders), (len(l.shares) - at + len(leaders) - 1) / len(leaders), l.Conn}
 	}
 	return l.awaitLeaders(ctx)
 }
@@ -200,12 +201,20 @@ type rawConn struct {
 }
 
 func (s *connectionShare) dial(ctx context.Context) (*rawConn, error) {
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", s.address)
-	if err == nil && s.tls != nil {
+	dial := s.options.Dial
+	if dial == nil {
+		dial = dialTCP
+	}
+	c, err := dial(ctx, s.address)
+	if err == nil && s.options.TLS != nil {
 		host, _, _ := net.SplitHostPort(s.address)
-		c = tls.Client(c, tlsname.ForHost(s.tls, host))
+		c = tls.Client(c, tlsname.ForHost(s.options.TLS, host))
 	}
 	return &rawConn{Conn: c}, err
+}
+
+func dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
 
 // receive reads a response body into a buffer that the next call reuses.
