@@ -16,6 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/barnabas-log/barnabas/internal/cli"
+	"github.com/barnabas-log/barnabas/internal/test/onecore"
 )
 
 // TestMain makes the test binary act as the command too, so that tests run what users run.
@@ -41,6 +42,7 @@ func (m isolated) Run() int {
 	if err := flag.Set("test.parallel", "12"); err != nil {
 		panic(err)
 	}
+	onecore.CollectLessOften()
 	return m.M.Run()
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
 	"github.com/barnabas-log/barnabas/internal/ops/records/browse"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/test/onecore"
 	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/internal/web/nodeconsole"
 	"github.com/barnabas-log/barnabas/produce"
@@ -34,6 +35,7 @@ func TestMain(m *testing.M) {
 		os.Unsetenv(name)
 	}
 	os.Setenv("XDG_CONFIG_HOME", filepath.Join(os.TempDir(), "barnabas-no-such-directory"))
+	onecore.CollectLessOften()
 	os.Exit(m.Run())
 }
 

@@ -1,4 +1,4 @@
-// Package onecore shortens the quick run of tests that use virtual time.
+// Package onecore saves CPU time in tests that start many nodes, above all in virtual time.
 package onecore
 
 import (
@@ -17,8 +17,13 @@ func Main(m *testing.M) {
 	if os.Getenv("BARNABAS_WORLDS") == "" {
 		runtime.GOMAXPROCS(1)
 	}
-	// The heap is small, so collecting less often saves about a tenth more. The limit is for the few tests with much data.
-	debug.SetGCPercent(400)
-	debug.SetMemoryLimit(2 << 30)
+	CollectLessOften()
 	os.Exit(m.Run())
+}
+
+// CollectLessOften saves about a tenth of the CPU time of tests that start many nodes, whose heap is small. Tests in real time call it
+// in place of [Main], because their nodes could miss timeouts on one processor of a busy machine.
+func CollectLessOften() {
+	debug.SetGCPercent(400)
+	debug.SetMemoryLimit(2 << 30) // For the few tests with much data.
 }
