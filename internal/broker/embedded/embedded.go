@@ -68,7 +68,7 @@ func Start(ctx context.Context, o Options, newFrontend func(frontend.Node) front
 	nodeOptions := node.Options{Config: cfg, FS: vfs.OS{}, Log: o.Log, Now: time.Now, Abort: ctx.Done(), IsEmbedded: !o.Private}
 	nodeOptions.NewFrontend, nodeOptions.StoreDrivers = newFrontend, drivers
 	if o.Dir == "" {
-		nodeOptions.FS = memoryFS{vfs.NewMem()}
+		nodeOptions.FS = NewMemoryFS()
 	}
 	if o.Private {
 		b.pipes = memlisten.New(pipeAddress)

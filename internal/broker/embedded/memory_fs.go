@@ -2,6 +2,9 @@ package embedded
 
 import "github.com/barnabas-log/barnabas/internal/vfs"
 
+// NewMemoryFS returns the empty disk of a broker without a directory.
+func NewMemoryFS() vfs.FS { return memoryFS{vfs.NewMem()} }
+
 // memoryFS is an in-memory file system that ignores preallocation. It cannot fill up, and a hundred test brokers
 // would otherwise spend most of their time zeroing 1.6 GB of reserve files.
 type memoryFS struct{ vfs.FS }

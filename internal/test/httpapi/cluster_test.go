@@ -15,12 +15,19 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/broker/embedded"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/test/onecore"
 	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/internal/web/nodeconsole"
 	"github.com/barnabas-log/barnabas/sasl"
 )
+
+func TestMain(m *testing.M) {
+	onecore.CollectLessOften()
+	m.Run()
+}
 
 // testTimeout is only reached by a failing test.
 const testTimeout = time.Minute
@@ -54,7 +61,15 @@ type testNode struct {
 
 // options returns those of a node that serves the console.
 func (n *testNode) options(now func() time.Time, settings []string) testnode.Options {
-	return testnode.Options{Settings: settings, NewFrontend: nodeconsole.NewFrontend, FS: halfFullDisk{taken: &n.takenBytes}, Now: now}
+	return testnode.Options{Settings: settings, NewFrontend: nodeconsole.NewFrontend, FS: halfFullDisk{newDisk(n.t), &n.takenBytes}, Now: now}
+}
+
+// newDisk returns a real disk only for benchmarks. The tests would spend a fifth of their CPU time on creating and syncing files.
+func newDisk(t testing.TB) vfs.FS {
+	if _, isBenchmark := t.(*testing.B); isBenchmark {
+		return vfs.OS{}
+	}
+	return embedded.NewMemoryFS()
 }
 
 // startNode starts a node without a Kafka client, and does not wait for any other node.
@@ -97,9 +112,9 @@ func startClusterWithClock(t testing.TB, nodes int, now func() time.Time, settin
 	return c
 }
 
-// halfFullDisk hides the host's disk usage, which the console would report as a problem.
+// halfFullDisk hides the disk's real usage, which the console could report as a problem.
 type halfFullDisk struct {
-	vfs.OS
+	vfs.FS
 	taken *atomic.Int64 // Of the free half.
 }
 

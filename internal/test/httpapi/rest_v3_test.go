@@ -26,6 +26,7 @@ type documentedAPI struct {
 	operations map[string]documentedOperation // Keyed by route pattern.
 	router     *http.ServeMux
 	schemas    json.RawMessage
+	resolved   map[string]*jsonschema.Resolved // Keyed by the text of the schema.
 	succeeded  map[string]bool
 }
 
@@ -46,7 +47,10 @@ func loadOpenAPI(t *testing.T, n *testNode) *documentedAPI {
 	}
 	text := n.do("admin", "GET /openapi.json", "").expect(t, 200, `"openapi":"3.1.0"`).body
 	must(t, json.Unmarshal([]byte(strings.ReplaceAll(text, "#/components/schemas/", "#/$defs/")), &document))
-	api := &documentedAPI{t, n, map[string]documentedOperation{}, http.NewServeMux(), document.Components.Schemas, map[string]bool{}}
+	api := &documentedAPI{
+		t: t, node: n, operations: map[string]documentedOperation{}, router: http.NewServeMux(), schemas: document.Components.Schemas,
+		resolved: map[string]*jsonschema.Resolved{}, succeeded: map[string]bool{},
+	}
 	for path, methods := range document.Paths {
 		for method, operation := range methods {
 			pattern := strings.ToUpper(method) + " " + path
@@ -57,16 +61,25 @@ func loadOpenAPI(t *testing.T, n *testNode) *documentedAPI {
 	return api
 }
 
-func (api *documentedAPI) validate(schema json.RawMessage, text string) error {
+// resolve remembers its results, because it must parse all of the document's schemas for each one.
+func (api *documentedAPI) resolve(schema json.RawMessage) *jsonschema.Resolved {
+	if known := api.resolved[string(schema)]; known != nil {
+		return known
+	}
 	var s jsonschema.Schema
 	must(api.t, json.Unmarshal(fmt.Appendf(nil, `{"allOf":[%s],"$defs":%s}`, schema, api.schemas), &s))
 	resolved, err := s.Resolve(nil)
 	must(api.t, err)
+	api.resolved[string(schema)] = resolved
+	return resolved
+}
+
+func (api *documentedAPI) validate(schema json.RawMessage, text string) error {
 	var value any
 	if err := json.Unmarshal([]byte(text), &value); err != nil {
 		return err
 	}
-	return resolved.Validate(value)
+	return api.resolve(schema).Validate(value)
 }
 
 // do sends a request as a super user, and checks the status and a part of the response.
