@@ -3,7 +3,6 @@ package cli_test
 import (
 	"encoding/json"
 	"fmt"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -20,9 +19,7 @@ func TestChainCommands(t *testing.T) {
 		serveProcess(t, t.Cleanup, t.TempDir(), "--join", first)
 	}
 	run := func(input string, args ...string) (string, error) {
-		cmd := exec.Command("barnabas", append(args, "--brokers", first)...)
-		cmd.Stdin = strings.NewReader(input)
-		out, err := cmd.CombinedOutput()
+		out, err := inProcess(t, append(args, "--brokers", first)...).withInput(input).CombinedOutput()
 		return string(out), err
 	}
 	do := func(args ...string) {
@@ -41,7 +38,7 @@ func TestChainCommands(t *testing.T) {
 		t.Helper()
 		var r chains.Report
 		for range 100 { // The queried broker may learn of the change a moment later.
-			out, err := exec.Command("barnabas", "chain", "describe", chain, "--json", "--brokers", first).Output()
+			out, err := inProcess(t, "chain", "describe", chain, "--json", "--brokers", first).Output()
 			if err == nil {
 				r = chains.Report{}
 				err = json.Unmarshal(out, &r)
@@ -61,7 +58,7 @@ func TestChainCommands(t *testing.T) {
 		t.Errorf("%s: %+v, want %s with %d topics", chain, r, nodes, topics)
 	}
 	var h health.Cluster
-	if out, err := exec.Command("barnabas", "cluster", "status", "--wait", "1m", "--json", "--brokers", first).Output(); err != nil || json.Unmarshal(out, &h) != nil || len(h.Nodes) != 4 {
+	if out, err := inProcess(t, "cluster", "status", "--wait", "1m", "--json", "--brokers", first).Output(); err != nil || json.Unmarshal(out, &h) != nil || len(h.Nodes) != 4 {
 		t.Fatalf("%v: %s", err, out)
 	}
 	do("topic", "create", "apple", "melon", "zebra", "-p", "3")
@@ -88,7 +85,7 @@ func TestChainCommands(t *testing.T) {
 	want, got := "1 0,5,0,0; 2 0,0,0,0; 3 0,0,5,0; 4 6,0,0,5; ", ""
 	for end := time.Now().Add(time.Minute); got != want; time.Sleep(100 * time.Millisecond) { // Leaders change a moment later.
 		h = health.Cluster{}
-		if out, err := exec.Command("barnabas", "cluster", "status", "--json", "--brokers", first).Output(); err != nil || json.Unmarshal(out, &h) != nil {
+		if out, err := inProcess(t, "cluster", "status", "--json", "--brokers", first).Output(); err != nil || json.Unmarshal(out, &h) != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 		got = ""
@@ -118,7 +115,7 @@ func TestConfiguredChains(t *testing.T) {
 	at := serveProcess(t, t.Cleanup, t.TempDir(), "-o", "cluster.chains=early:1::n")
 	f := func(want string, args ...string) {
 		t.Helper()
-		if out, err := exec.Command("barnabas", append(args, "--brokers", at)...).CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
+		if out, err := inProcess(t, append(args, "--brokers", at)...).CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
 			t.Errorf("%v: %v: %s, want %q", args, err, out, want)
 		}
 	}

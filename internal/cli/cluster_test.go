@@ -23,7 +23,7 @@ func TestRaisingAllTopicsAddsReplicas(t *testing.T) {
 	first := serveProcess(t, t.Cleanup, t.TempDir())
 	f := func(into any, args ...string) {
 		t.Helper()
-		out, err := exec.Command("barnabas", append(args, "--brokers", first, "--json")...).Output()
+		out, err := inProcess(t, append(args, "--brokers", first, "--json")...).Output()
 		if err != nil {
 			t.Fatalf("%v: %v: %s", args, err, out)
 		}
@@ -31,7 +31,7 @@ func TestRaisingAllTopicsAddsReplicas(t *testing.T) {
 			t.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}
-	if out, err := exec.Command("barnabas", "topic", "create", "old", "-p", "4", "--brokers", first).CombinedOutput(); err != nil {
+	if out, err := inProcess(t, "topic", "create", "old", "-p", "4", "--brokers", first).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for range 2 {
@@ -125,7 +125,7 @@ func TestDedicatedControllersAreShownAndRemoved(t *testing.T) {
 	expect := func(want string, args ...string) {
 		t.Helper()
 		for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-			out, _ := exec.Command("barnabas", append(args, "-b", broker)...).CombinedOutput()
+			out, _ := inProcess(t, append(args, "-b", broker)...).CombinedOutput()
 			if regexp.MustCompile(want).Match(out) {
 				return
 			}

@@ -2,7 +2,6 @@ package cli_test
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -31,11 +30,7 @@ const outlastStalls = "controller.quorum.fetch.timeout.ms=10000"
 
 // runAt runs a command line against a broker and returns stdout and stderr together.
 func runAt(t *testing.T, address, line string) (string, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "barnabas", append(strings.Fields(line), "-b", address)...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // The stacks show where it hangs.
-	out, err := cmd.CombinedOutput()
+	out, err := inProcess(t, append(strings.Fields(line), "-b", address)...).CombinedOutput()
 	return string(out), err
 }
 

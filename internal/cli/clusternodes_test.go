@@ -3,7 +3,6 @@ package cli_test
 import (
 	"encoding/json"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -21,12 +20,12 @@ func TestDrainRebalanceMaintenanceAndVoters(t *testing.T) {
 	t.Parallel()
 	first := serveProcess(t, t.Cleanup, t.TempDir())
 	run := func(args ...string) (string, error) {
-		out, err := exec.Command("barnabas", append(args, "--brokers", first)...).CombinedOutput()
+		out, err := inProcess(t, append(args, "--brokers", first)...).CombinedOutput()
 		return string(out), err
 	}
 	do := func(into any, args ...string) {
 		t.Helper()
-		out, err := exec.Command("barnabas", append(args, "--brokers", first, "--json")...).Output()
+		out, err := inProcess(t, append(args, "--brokers", first, "--json")...).Output()
 		if err == nil && into != nil {
 			err = json.Unmarshal(out, into)
 		}
@@ -125,15 +124,14 @@ func TestDrainRebalanceMaintenanceAndVoters(t *testing.T) {
 func TestRebalanceMeasuresTraffic(t *testing.T) {
 	t.Parallel()
 	at := serveProcess(t, t.Cleanup, t.TempDir())
-	produce := exec.Command("barnabas", "produce", "a", "--compression", "none", "--brokers", at)
-	produce.Stdin = strings.NewReader(strings.Repeat(strings.Repeat("k", 999)+"\n", 100))
+	produce := inProcess(t, "produce", "a", "--compression", "none", "--brokers", at).withInput(strings.Repeat(strings.Repeat("k", 999)+"\n", 100))
 	if out, err := produce.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	has := func(last string) reassign.Load {
 		t.Helper()
 		var r reassign.RebalancePlan
-		out, err := exec.Command("barnabas", "cluster", "rebalance", "--dry-run", "--json", "--traffic", last, "--brokers", at).Output()
+		out, err := inProcess(t, "cluster", "rebalance", "--dry-run", "--json", "--traffic", last, "--brokers", at).Output()
 		if err != nil || json.Unmarshal(out, &r) != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -155,7 +153,7 @@ func TestClusterRemove(t *testing.T) {
 	var stop func()
 	serveProcess(t, func(f func()) { stop = f }, t.TempDir(), "--join", first)
 	run := func(args ...string) (string, error) {
-		out, err := exec.Command("barnabas", append(args, "--brokers", first)...).CombinedOutput()
+		out, err := inProcess(t, append(args, "--brokers", first)...).CombinedOutput()
 		return string(out), err
 	}
 	if out, err := run("cluster", "status", "--wait", "1m"); err != nil {

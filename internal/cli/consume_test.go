@@ -69,13 +69,7 @@ func firstLine(t *testing.T, r *bufio.Reader) string {
 
 func produceLines(t *testing.T, address, topic, text string) {
 	t.Helper()
-	path, err := exec.LookPath("barnabas")
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(path, "produce", topic, "-b", address)
-	cmd.Stdin = strings.NewReader(text)
-	if out, err := cmd.CombinedOutput(); err != nil {
+	if out, err := inProcess(t, "produce", topic, "-b", address).withInput(text).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 }

@@ -1,7 +1,6 @@
 package cli_test
 
 import (
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -21,7 +20,7 @@ func TestOtherToolsSpellingsAreHidden(t *testing.T) {
 		}
 		listed := regexp.MustCompile(`(?m)^ *(-\w, )?` + word + `\s`)
 		for _, line := range []string{command + " --help", "__complete " + command + " " + word[:2]} {
-			if out, err := exec.Command("barnabas", strings.Fields(line)...).Output(); err != nil || listed.Match(out) {
+			if out, err := inProcess(t, strings.Fields(line)...).Output(); err != nil || listed.Match(out) {
 				t.Errorf("%s: %v; want no %s in:\n%s", line, err, word, out)
 			}
 		}
