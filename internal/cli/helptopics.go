@@ -51,7 +51,6 @@ func newHelpCmd() *cobra.Command {
 		Use:         "help [COMMAND | WORD…]",
 		Annotations: cmdline.Declare(cmdline.Reads, cmdline.NoCluster),
 		Short:       "Explain a command, or find commands and settings by a word",
-		GroupID:     "Other",
 		Example: `  barnabas help topic create
   barnabas help retention    # the commands and settings that match
   barnabas help connection   # the flags for brokers, TLS and SASL`,

@@ -11,14 +11,17 @@ import (
 // positionKey is the annotation that holds a command's position in its section.
 const positionKey = "position"
 
-// AddSection adds subcommands that help lists under a title. [SectionCommands] returns them in the given order.
+// AddSection adds subcommands that help lists under a title, after those that it has. [SectionCommands] returns them in that order.
 func AddSection(parent *cobra.Command, title string, commands ...*cobra.Command) {
-	parent.AddGroup(&cobra.Group{ID: title, Title: title + " commands:"})
+	if !parent.ContainsGroup(title) {
+		parent.AddGroup(&cobra.Group{ID: title, Title: title + " commands:"})
+	}
+	first := len(parent.Commands())
 	for i, c := range commands {
 		if c.Annotations == nil {
 			c.Annotations = map[string]string{}
 		}
-		c.GroupID, c.Annotations[positionKey] = title, fmt.Sprintf("%03d", i)
+		c.GroupID, c.Annotations[positionKey] = title, fmt.Sprintf("%03d", first+i)
 	}
 	parent.AddCommand(commands...)
 }

@@ -50,7 +50,7 @@ func (m *Meaning) String() string { return m.Command.Root().Name() + " " + strin
 
 // Find returns the meaning of a command line that names no command, or nil. The guess with the most words wins, and among those an idiom.
 func Find(root *cobra.Command, args []string) *Meaning {
-	if namesCommand(root, args) {
+	if NamesCommand(root, args) {
 		return nil
 	}
 
@@ -67,8 +67,8 @@ func Find(root *cobra.Command, args []string) *Meaning {
 	return best
 }
 
-// namesCommand reports whether args can be run as they are, as far as the names of commands go.
-func namesCommand(root *cobra.Command, args []string) bool {
+// NamesCommand reports whether args can be run as they are, as far as the names of commands go.
+func NamesCommand(root *cobra.Command, args []string) bool {
 	cmd, rest, err := root.Find(args)
 	if err != nil || !cmd.HasSubCommands() {
 		return true
