@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
@@ -13,13 +14,16 @@ import (
 
 const likelyName = `"?[\pL_][\pL\pS\d_ .()/%#?-]*"?`
 
-// maxNameLength is not part of likelyName, where it would cost the start of every command several megabytes.
+// maxNameLength is not part of likelyName, where it would cost several megabytes.
 const maxNameLength = 61
 
 var (
 	jsonStart = regexp.MustCompile(`^\s*(?:\[\s*)?(?:\{\s*["}]|\]\s*$)`)
-	// likelyHeader matches two or more names. In prose, a space would follow the comma.
-	likelyHeader = regexp.MustCompile(`^` + likelyName + `(?:([,;\t])` + likelyName + `)+$`)
+	// likelyHeader matches two or more names. In prose, a space would follow the comma. Its classes of Unicode are slow to compile, so
+	// that is no part of every command's start.
+	likelyHeader = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^` + likelyName + `(?:([,;\t])` + likelyName + `)+$`)
+	})
 )
 
 func startsAsJSON(start []byte) bool { return jsonStart.Match(start) }
@@ -76,7 +80,7 @@ type Watch struct {
 func (w *Watch) Line(line []byte) Sign {
 	w.lines++
 	if w.lines == 1 && len(line) < readBytes {
-		if match := likelyHeader.FindSubmatch(line); match != nil && hasShortNames(line) {
+		if match := likelyHeader().FindSubmatch(line); match != nil && hasShortNames(line) {
 			w.hasHeader, w.columns, w.separator = true, bytes.Count(line, match[1])+1, match[1][0]
 			return NoSign
 		}
