@@ -64,7 +64,8 @@ long-worlds: $(REPORT)
 	@{ BARNABAS_WORLDS=3 $(TEST) -count 1 $(SIMULATED) ./... $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=3
 
 long-rounds: $(REPORT) bin/go.work
-	@{ (export BARNABAS_ROUNDS=50; $(BLACK_BOX) -run '^Test(AckedRecordsSurviveKill|ExactlyOnce)' ./faults/crash ./faults/txn) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_ROUNDS=50
+	@{ (export BARNABAS_ROUNDS=50; $(BLACK_BOX) -run '^Test(AckedRecordsSurviveKill|ExactlyOnce|FaultsOn)' \
+		./faults/crash ./faults/txn ./faults/cluster) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_ROUNDS=50
 
 # Upgrades with each layout of listeners, twenty schedules of faults on this release and the previous one, and pauses with further clients.
 long-releases: $(REPORT) bin/go.work

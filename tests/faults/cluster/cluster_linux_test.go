@@ -36,7 +36,7 @@ const librdkafka = "librdkafka"
 func TestFaultsOnThreeNodes(t *testing.T) { runFaults(t, 3, func(f fault) int { return f.three }) }
 func TestFaultsOnFiveNodes(t *testing.T)  { runFaults(t, 5, func(f fault) int { return f.five }) }
 
-// runFaults injects each fault as many times as count says, or random faults for the duration in $BARNABAS_SOAK. At
+// runFaults injects each fault up to as many times as count says, or random faults for the duration in $BARNABAS_SOAK. At
 // most half of the nodes are affected at once, so that the others hold every acknowledged record.
 func runFaults(t *testing.T, nodes int, count func(fault) int) {
 	if !inOwnNetwork(t) {
@@ -59,7 +59,8 @@ func runFaults(t *testing.T, nodes int, count func(fault) int) {
 			c.injectFaults(some...)
 		}
 	} else {
-		for _, some := range scheduleFaults(r, together, count) {
+		rounds := node.Rounds(t, 1)
+		for _, some := range scheduleFaults(r, together, func(f fault) int { return min(count(f), rounds) }) {
 			c.injectFaults(some...)
 		}
 	}

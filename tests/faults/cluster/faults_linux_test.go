@@ -15,7 +15,7 @@ import (
 // fault describes how to break one node and how to repair it.
 type fault struct {
 	name string
-	// three and five are how often the fault occurs in a regular run with that many nodes.
+	// three and five are how often the fault occurs with that many nodes, if BARNABAS_ROUNDS allows it. Otherwise it occurs once at most.
 	three, five int
 	target      func(c *injector) int
 	inject      func(c *injector, id int)
