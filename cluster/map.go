@@ -57,6 +57,8 @@ const spareTopics = 10_000
 
 // New returns a map that bootstraps from seeds, which are host:port or srv:NAME (see [LookupSRV]). SRV records are
 // looked up whenever no known address responds. dial should return at once and connect on first use.
+//
+// The seeds are asked in order. If one has not responded after 400 ms, the next is asked beside it, and the first response counts.
 func New(seeds []string, dial func(address string) Conn) *Map {
 	m := &Map{seeds: seeds, dial: dial}
 	m.mu.conns = make(map[string]Conn)
@@ -148,6 +150,9 @@ func (m *Map) tryLast(address string) {
 
 // Do tries one broker after another until one responds, starting with the last one that did.
 func (m *Map) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+	if err := m.bootstrap(ctx); err != nil {
+		return nil, err
+	}
 	return m.send(ctx, req, 0)
 }
 
@@ -177,51 +182,75 @@ func (m *Map) tryBrokers(ctx context.Context, req wire.Request, limit time.Durat
 		return nil, &noTimeError{context.Cause(ctx)}
 	}
 
-	err := ErrNoBroker
-	var rejected error // The first failed TLS or SASL handshake.
 	addresses := m.addresses()
+	if isLookup := limit > 0; isLookup && m.isChoosingSeed() {
+		return m.race(ctx, req, addresses)
+	}
+
+	var failures []error
 	for i := 0; i < len(addresses); i++ {
 		address := addresses[i]
 		b, dead := m.conn(address)
 		if dead != nil {
 			return nil, dead
 		}
-		attemptCtx, cancel := ctx, func() {}
 		if limit > 0 && i == len(addresses)-1 {
 			limit = lastBrokerTimeout
 		}
-		if limit > 0 {
-			attemptCtx, cancel = context.WithTimeout(ctx, limit)
-		}
-		resp, failed := b.Do(attemptCtx, req)
-		cancel()
-		if failed == nil {
-			failed = m.checkMetadata(address, resp)
-		}
-		if failed == nil {
-			m.mu.Lock()
-			m.mu.lastResponder, m.mu.timedOut = address, nil
-			m.mu.Unlock()
+		resp, failed := askWithin(ctx, b, req, limit)
+		if failed = m.accept(address, resp, failed); failed == nil {
 			return resp, nil
-		}
-		if errors.Is(failed, context.DeadlineExceeded) {
-			m.tryLast(address)
 		}
 		if i == 0 && m.wasSentElsewhere(address, req, failed) {
 			addresses = append(addresses, address)
 		}
-		err = fmt.Errorf("%w: %w", err, failed)
-		if h := handshakeFailure(nil); rejected == nil && errors.As(failed, &h) && h.HandshakeFailed() {
-			rejected = failed
-		}
+		failures = append(failures, failed)
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	if rejected != nil {
-		return nil, &rejectedError{rejected, err}
+	return nil, noBroker(failures)
+}
+
+// askWithin sends a request with a time limit, unless that is 0.
+func askWithin(ctx context.Context, b Broker, req wire.Request, limit time.Duration) (wire.Response, error) {
+	if limit == 0 {
+		return b.Do(ctx, req)
 	}
-	return nil, err
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return b.Do(ctx, req)
+}
+
+// accept notes the outcome of a request for the order of the addresses. It returns the failure, or nil if the response can be used.
+func (m *Map) accept(address string, resp wire.Response, failure error) error {
+	if failure == nil {
+		failure = m.checkMetadata(address, resp)
+	}
+	if errors.Is(failure, context.DeadlineExceeded) {
+		m.tryLast(address)
+	}
+	if failure != nil {
+		return failure
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.lastResponder, m.mu.timedOut = address, nil
+	return nil
+}
+
+// noBroker returns the error of a request that has failed at each address.
+func noBroker(failures []error) error {
+	err := ErrNoBroker
+	for _, failure := range failures {
+		err = fmt.Errorf("%w: %w", err, failure)
+	}
+	for _, failure := range failures {
+		if h := handshakeFailure(nil); errors.As(failure, &h) && h.HandshakeFailed() {
+			return &rejectedError{failure, err}
+		}
+	}
+	return err
 }
 
 // wasSentElsewhere reports whether a broker that has served this client has closed the connection instead of naming a leader or a
@@ -252,8 +281,11 @@ func (e *rejectedError) Error() string { return e.handshake.Error() }
 
 func (e *rejectedError) Unwrap() error { return e.all }
 
-// Any returns a known broker, or the first seed.
+// Any returns the broker that has responded last. If none has, it looks for a seed that responds, and otherwise returns the first.
 func (m *Map) Any(ctx context.Context) (b Broker, err error) {
+	if err := m.bootstrap(ctx); err != nil {
+		return nil, err
+	}
 	err = m.withSRVFallback(ctx, func() (err error) {
 		addresses := m.addresses()
 		if len(addresses) == 0 {
@@ -375,6 +407,11 @@ func (m *Map) Forget(topic string) {
 
 // Metadata fetches the named topics, or all if names is nil, and caches the result.
 func (m *Map) Metadata(ctx context.Context, names []string, create bool) (*wire.MetadataResponse, error) {
+	if names == nil { // The response can be large and slow, so it must not be requested from several seeds.
+		if err := m.bootstrap(ctx); err != nil {
+			return nil, err
+		}
+	}
 	req := wire.NewMetadataRequest()
 	req.AllowAutoTopicCreation = create
 	req.Topics = nil
