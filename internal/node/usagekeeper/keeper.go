@@ -51,9 +51,12 @@ type Keeper struct {
 	warnings loglimit.PerKey
 	// sentVersion is the version of the table that another node has read last.
 	sentVersion atomic.Int64
-	// turn is held while pulling from other nodes, and while a report uses a copy of the table. It guards cursors.
+	// turn is held while pulling from other nodes, and while a report uses a copy of the table. It guards cursors and failedIn.
 	turn    chan struct{}
 	cursors map[model.NodeID]usage.Cursor
+	// rounds counts the calls of pullAll that have ended. failedIn has the last of them in which each node did not respond.
+	rounds   atomic.Int64
+	failedIn map[model.NodeID]int64
 }
 
 // Open loads the table. If recording is off, it removes the file and returns nil. No fault of the file keeps a node from starting.
@@ -63,7 +66,7 @@ func Open(o Options) *Keeper {
 		k.removeFile()
 		return nil
 	}
-	k.cursors = map[model.NodeID]usage.Cursor{}
+	k.cursors, k.failedIn = map[model.NodeID]usage.Cursor{}, map[model.NodeID]int64{}
 	k.load()
 	return k
 }
@@ -131,8 +134,9 @@ func (k *Keeper) inTurn(ctx context.Context, do func()) {
 
 // Report responds to a query with the latest uses of all nodes. It returns nil if ctx ends first.
 func (k *Keeper) Report(ctx context.Context, q usage.Query, v usage.View) (r *usage.Report) {
+	arrival := k.rounds.Load()
 	k.inTurn(ctx, func() {
-		failed, effect := k.pullAll(ctx, k.others(), true), "its latest uses may be missing"
+		failed, effect := k.pullForReport(ctx, arrival), "its latest uses may be missing"
 		if q.Erase { // The first round has found the number of the previous erasure, and the second one spreads the new one.
 			k.Table.Erase()
 			k.erased.Wake()

@@ -86,6 +86,20 @@ func (k *Keeper) neighbors() []*metadata.Broker {
 	return append(ring[:min(len(ring), ringNeighbors)], controllers...)
 }
 
+// pullForReport needs the turn. It skips the nodes that have failed since the round arrival, while the report waited for its turn.
+// Concurrent reports would otherwise wait for a silent node one after the other.
+func (k *Keeper) pullForReport(ctx context.Context, arrival int64) (failed []model.NodeID) {
+	var asked []*metadata.Broker
+	for _, n := range k.others() {
+		if k.failedIn[n.ID] > arrival {
+			failed = append(failed, n.ID)
+		} else {
+			asked = append(asked, n)
+		}
+	}
+	return append(failed, k.pullAll(ctx, asked, true)...)
+}
+
 // pullAll needs the turn.
 func (k *Keeper) pullAll(ctx context.Context, nodes []*metadata.Broker, isExact bool) (failed []model.NodeID) {
 	cursors, isComplete := make([]usage.Cursor, len(nodes)), make([]bool, len(nodes))
@@ -101,6 +115,13 @@ func (k *Keeper) pullAll(ctx context.Context, nodes []*metadata.Broker, isExact 
 		k.cursors[n.ID] = cursors[i]
 		if !isComplete[i] {
 			failed = append(failed, n.ID)
+		}
+	}
+
+	round := k.rounds.Add(1)
+	if ctx.Err() == nil { // A client that has left says nothing about the nodes.
+		for _, id := range failed {
+			k.failedIn[id] = round
 		}
 	}
 	return failed
