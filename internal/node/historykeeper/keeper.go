@@ -28,6 +28,9 @@ import (
 // flushTimeout bounds how long a reader of the history, or a shutdown, waits for the controller.
 const flushTimeout = 2 * time.Second
 
+// syncTimeout bounds the waits for silent nodes and for the controller together, so that a terminal shows the history within five seconds.
+const syncTimeout = 4 * time.Second
+
 // Options configure a [Keeper].
 type Options struct {
 	Self   model.NodeID
@@ -90,6 +93,8 @@ func (k *Keeper) Sync(ctx context.Context) []string {
 	if k.opts.Config.History.Bytes == 0 {
 		return []string{fmt.Sprintf("node %d records no changes: its history.retention.bytes is 0", k.opts.Self)}
 	}
+	ctx, endSync := context.WithTimeout(ctx, syncTimeout)
+	defer endSync()
 	nodes := k.opts.Quorum.Image().Nodes()
 	warnings := make([]string, len(nodes))
 	var asking sync.WaitGroup
