@@ -138,7 +138,7 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, decide 
 		})
 		var v verdict
 		if err == nil {
-			h.CompareBootstrap(cmd.Context(), f.Brokers, f.Conn)
+			h.CompareBootstrap(health.AskBootstrap(cmd.Context(), f.Brokers, f.Conn))
 			if v, err = decide(h); err != nil {
 				return err
 			}

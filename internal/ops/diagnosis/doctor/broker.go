@@ -94,7 +94,7 @@ func (d *doctor) checkCluster(ctx context.Context, a *admin.Client, status nodes
 		d.change("cluster", "run barnabas cluster status, and read the nodes' logs", "cannot tell whether the cluster is healthy: %v", err)
 		return
 	}
-	h.CompareBootstrap(ctx, d.Brokers, d.Conn)
+	h.CompareBootstrap(health.AskBootstrap(ctx, d.Brokers, d.Conn))
 	for _, f := range h.Findings {
 		check := f.Subject
 		if strings.HasPrefix(string(f.Kind), "remote-") { // Programs select these by the name of the bucket's own check.

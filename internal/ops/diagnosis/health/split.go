@@ -1,7 +1,9 @@
 package health
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,28 +19,37 @@ const splitRemedy = "correct the addresses"
 // bootstrapTimeout keeps a machine that is down from holding up the report.
 const bootstrapTimeout = time.Second
 
-// CompareBootstrap reports each bootstrap address that leads to another cluster. It ignores those that do not respond.
-func (h *Cluster) CompareBootstrap(ctx context.Context, addresses []string, o conn.Options) {
+// Bootstrap says to which cluster each bootstrap address leads. It lacks the addresses that do not respond.
+type Bootstrap []nodereport.ForeignNode
+
+// AskBootstrap asks the addresses on connections of their own, so that it can run beside [Examine].
+func AskBootstrap(ctx context.Context, addresses []string, o conn.Options) Bootstrap {
 	if len(addresses) < 2 {
-		return
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
-	ids := make([]string, len(addresses))
+	o.ClientID = cmp.Or(o.ClientID, "barnabas-cli") // The usage report would otherwise show an application without a name.
+	found := make(Bootstrap, len(addresses))
 	var wg sync.WaitGroup
 	for i, address := range addresses {
 		wg.Go(func() {
 			c := conn.New(address, o)
 			defer c.Close()
 			if r, err := cluster.Request[*wire.DescribeClusterResponse](ctx, c, wire.NewDescribeClusterRequest()); err == nil {
-				ids[i] = r.ClusterID
+				found[i] = nodereport.ForeignNode{Address: address, Cluster: r.ClusterID}
 			}
 		})
 	}
 	wg.Wait()
-	for i, id := range ids {
-		if id != "" && id != h.ID {
-			h.report(healthcheck.SplitCluster, wholeCluster, splitRemedy, "the bootstrap address %s", nodereport.ForeignNode{Address: addresses[i], Cluster: id})
+	return slices.DeleteFunc(found, func(n nodereport.ForeignNode) bool { return n.Cluster == "" })
+}
+
+// CompareBootstrap reports each bootstrap address that leads to another cluster.
+func (h *Cluster) CompareBootstrap(found Bootstrap) {
+	for _, n := range found {
+		if n.Cluster != h.ID {
+			h.report(healthcheck.SplitCluster, wholeCluster, splitRemedy, "the bootstrap address %s", n)
 		}
 	}
 }
