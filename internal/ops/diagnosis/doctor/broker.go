@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
@@ -31,14 +32,27 @@ import (
 type brokerNode struct {
 	nodestatus.Node
 	cluster, remoteStorageURL string
+	// isReachable and addressFindings are the result of checkAddress.
+	isReachable     bool
+	addressFindings Results
 }
 
 // checkBroker checks the cluster as a client. If no broker responds, the remaining checks are skipped.
 func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode {
 	const check = "broker"
 	var status nodestatus.Cluster
-	err := d.withTimeout(ctx, func(ctx context.Context) (err error) {
-		status, err = nodestatus.Reader{Conn: d.Conn, OmitsController: true}.Collect(ctx, a, nil)
+
+	// The steps that can wait for a silent node or a missing controller run beside each other, and report in the order of the checks.
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	ports := d.branch()
+	err := d.withTimeout(ctx, func(limited context.Context) error {
+		if _, err := a.Cluster().Nodes(limited); err != nil {
+			return err
+		}
+		waiting.Go(func() { ports.checkPorts(ctx, a) })
+		var err error
+		status, err = nodestatus.Reader{Conn: d.Conn, OmitsController: true}.Collect(limited, a, nil)
 		return err
 	})
 	brokers := strings.Join(d.Brokers, ", ")
@@ -57,12 +71,19 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 		return nil
 	}
 	d.ok(check, "%s: cluster %s, %s", brokers, status.Cluster, status.CountNodes())
-	d.checkCluster(ctx, a, status)
-	d.checkPorts(ctx, a)
 	var seen []*brokerNode
-	for _, n := range status.Nodes {
-		seen = append(seen, &brokerNode{Node: *n, cluster: status.Cluster})
+	for _, described := range status.Nodes {
+		n, address := &brokerNode{Node: *described, cluster: status.Cluster}, d.branch()
+		seen = append(seen, n)
+		waiting.Go(func() {
+			n.isReachable = address.checkAddress(ctx, n)
+			n.addressFindings = address.findings
+		})
 	}
+	d.checkCluster(ctx, a, status)
+	waiting.Wait()
+	d.findings, d.ports = append(d.findings, ports.findings...), ports.ports
+
 	d.checkNodes(ctx, a, seen)
 	d.checkBackups(ctx, a, seen)
 	d.checkClients(ctx, a, slices.ContainsFunc(seen, func(n *brokerNode) bool { return n.remoteStorageURL != "" }))
@@ -74,6 +95,10 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 
 // checkCluster adds the findings that status shows. status has what any user can tell about the brokers.
 func (d *doctor) checkCluster(ctx context.Context, a *admin.Client, status nodestatus.Cluster) {
+	var bootstrap health.Bootstrap
+	var asking sync.WaitGroup
+	asking.Go(func() { bootstrap = health.AskBootstrap(ctx, d.Brokers, d.Conn) })
+
 	var h *health.Cluster
 	err := d.withTimeout(ctx, func(ctx context.Context) (err error) {
 		if h, err = health.Examine(ctx, a.Cluster(), time.Now()); !errors.Is(err, wire.ClusterAuthorizationFailed) {
@@ -90,11 +115,12 @@ func (d *doctor) checkCluster(ctx context.Context, a *admin.Client, status nodes
 		}
 		return err
 	})
+	asking.Wait()
 	if err != nil {
 		d.change("cluster", "run barnabas cluster status, and read the nodes' logs", "cannot tell whether the cluster is healthy: %v", err)
 		return
 	}
-	h.CompareBootstrap(health.AskBootstrap(ctx, d.Brokers, d.Conn))
+	h.CompareBootstrap(bootstrap)
 	for _, f := range h.Findings {
 		check := f.Subject
 		if strings.HasPrefix(string(f.Kind), "remote-") { // Programs select these by the name of the bucket's own check.
@@ -127,8 +153,7 @@ func (d *doctor) withTimeout(ctx context.Context, do func(context.Context) error
 func (d *doctor) checkNodes(ctx context.Context, a *admin.Client, nodes []*brokerNode) {
 	findings := make([]Results, len(nodes))
 	parallel.For(len(nodes), len(nodes), func(i int) {
-		own := *d
-		own.findings = nil
+		own := d.branch()
 		own.checkNode(ctx, a, nodes[i])
 		findings[i] = own.findings
 	})
@@ -144,7 +169,8 @@ func (d *doctor) checkNode(ctx context.Context, a *admin.Client, n *brokerNode) 
 	for _, e := range n.Errors {
 		d.note(check, "", "%s", e)
 	}
-	if d.checkAddress(ctx, n) {
+	d.findings = append(d.findings, n.addressFindings...)
+	if n.isReachable {
 		d.checkAPIs(ctx, a, n.ID)
 	} else if n.IsSilent {
 		d.note(check, "", "the node does not respond, so its security was not checked")

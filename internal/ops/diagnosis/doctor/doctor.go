@@ -66,6 +66,13 @@ type doctor struct {
 	lacksController bool
 }
 
+// branch returns a doctor without findings, for a check that runs beside others.
+func (d *doctor) branch() *doctor {
+	own := *d
+	own.findings = nil
+	return &own
+}
+
 // directories returns DataDirs if that is set, and otherwise the directories of the local brokers.
 func (d *doctor) directories(local []*brokerNode) []string {
 	if len(d.DataDirs) > 0 {
