@@ -144,7 +144,7 @@ func (f *applyFlags) applyFile(cmd *cobra.Command, a *admin.Client, file *apply.
 
 // plan returns a validated plan.
 func (f *applyFlags) plan(cmd *cobra.Command, target apply.Target, file *apply.File) (*apply.Plan, error) {
-	explain := watchController(cmd, &f.Flags)
+	explain := f.WatchCluster(cmd.Context())
 	plan, err := apply.NewPlan(cmd.Context(), target, file, f.Options)
 	err = explain(err)
 	f.WarnIfStale(cmd, target.Registry)

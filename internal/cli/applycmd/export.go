@@ -66,6 +66,7 @@ func exportFrom(cmd *cobra.Command, f *connect.Flags, a *admin.Client, only, top
 		// A broker serves a connection's requests in order, so one that waits for the registry would hold up the other sections.
 		ofRegistry := f.Open()
 		defer ofRegistry.Close()
+		f.RegistryWait = target.Timeout
 		target.Registry, err = f.OpenRegistry(cmd.Context(), ofRegistry)
 		switch {
 		case len(only) == 0 && (f.Registry == connect.NoRegistry || errors.Is(err, connect.ErrNoRegistry)):
@@ -78,7 +79,7 @@ func exportFrom(cmd *cobra.Command, f *connect.Flags, a *admin.Client, only, top
 		}
 	}
 
-	explain := watchController(cmd, f)
+	explain := f.WatchCluster(cmd.Context())
 	document, warnings, err := apply.Export(cmd.Context(), target, sections, topics...)
 	err = explain(err)
 	if errors.As(err, new(*apply.RegistryError)) {

@@ -110,7 +110,7 @@ func (e *chainEdit) run(cmd *cobra.Command) error {
 // confirmedChange plans the change and asks for confirmation.
 func (e *chainEdit) confirmedChange(cmd *cobra.Command) (*chains.Change, error) {
 	return cmdline.Ask(cmd, e.yes, func() (*chains.Change, cmdline.Question, error) {
-		c, err := connect.Query(cmd.Context(), e.Flags, func(ctx context.Context, a *admin.Client) (*chains.Change, error) {
+		c, err := connect.Query(cmd.Context(), e.Flags, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (*chains.Change, error) {
 			return chains.Prepare(ctx, a, e.name, e.change)
 		})
 		if err != nil {

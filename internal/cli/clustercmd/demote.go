@@ -35,7 +35,7 @@ func demote(cmd *cobra.Command, f *connect.Flags, id model.NodeID, end bool) err
 	if end {
 		change = reassign.EndDemotion
 	}
-	n, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (*health.Node, error) { return change(ctx, a, id) })
+	n, err := connect.Query(cmd.Context(), f, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (*health.Node, error) { return change(ctx, a, id) })
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ type nodeEffects func(context.Context, *admin.Client, model.NodeID) ([]string, e
 // confirmEffects asks before a change of a node, if that has any effects.
 func confirmEffects(cmd *cobra.Command, f *connect.Flags, id model.NodeID, yes bool, effectsOf nodeEffects) error {
 	return cmdline.Confirm(cmd, yes, func() (cmdline.Question, error) {
-		effects, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) ([]string, error) {
+		effects, err := connect.Query(cmd.Context(), f, connect.RetryConnected, func(ctx context.Context, a *admin.Client) ([]string, error) {
 			return effectsOf(ctx, a, id)
 		})
 		return cmdline.About(effects...), err
@@ -82,7 +82,7 @@ func drain(cmd *cobra.Command, f *connect.Flags, id model.NodeID, dropReplicas b
 }
 
 func endDrain(cmd *cobra.Command, f *connect.Flags, id model.NodeID) error {
-	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return reassign.EndDrain(ctx, a, id) })
+	err := f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) error { return reassign.EndDrain(ctx, a, id) })
 	if err != nil {
 		return err
 	}

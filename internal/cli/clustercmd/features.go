@@ -35,7 +35,7 @@ func newClusterFeaturesCmd(f *connect.Flags) *cobra.Command {
 		Example:     "  barnabas cluster features",
 		Args:        cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+			return f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 				features, err := a.Features(ctx)
 				if err != nil {
 					return adminerr.First(err)
@@ -79,7 +79,7 @@ func newFeaturesUpgradeCmd(f *connect.Flags) *cobra.Command {
 			if err := q.Pose(cmd, yes); err != nil {
 				return err
 			}
-			return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return adminerr.First(a.Upgrade(ctx, levels)) })
+			return f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error { return adminerr.First(a.Upgrade(ctx, levels)) })
 		},
 	}
 	cmdline.AddYesFlag(cmd, &yes)

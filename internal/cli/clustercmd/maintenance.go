@@ -37,7 +37,7 @@ happens after replica.replacement.delay.ms. cluster status shows nodes in mainte
 }
 
 func setMaintenance(cmd *cobra.Command, f *connect.Flags, id model.NodeID, duration time.Duration) error {
-	until, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (*time.Time, error) {
+	until, err := connect.Query(cmd.Context(), f, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (*time.Time, error) {
 		return reassign.SetMaintenance(ctx, a, id, duration)
 	})
 	if err != nil {

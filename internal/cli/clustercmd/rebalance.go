@@ -92,7 +92,7 @@ func (f *rebalanceFlags) run(cmd *cobra.Command) error {
 }
 
 func (f *rebalanceFlags) prepare(cmd *cobra.Command) (*reassign.RebalancePlan, cmdline.Question, error) {
-	plan, err := connect.Query(cmd.Context(), f.Flags, func(ctx context.Context, a *admin.Client) (*reassign.RebalancePlan, error) {
+	plan, err := connect.Query(cmd.Context(), f.Flags, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (*reassign.RebalancePlan, error) {
 		return reassign.PlanRebalance(ctx, a, f.traffic)
 	})
 	if err = cmp.Or(err, cmd.Context().Err()); err != nil {
@@ -121,7 +121,7 @@ func (f *rebalanceFlags) show(cmd *cobra.Command, plan *reassign.RebalancePlan) 
 }
 
 func (f *rebalanceFlags) setPaused(cmd *cobra.Command) error {
-	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return reassign.SetPaused(ctx, a, f.pause) })
+	err := f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) error { return reassign.SetPaused(ctx, a, f.pause) })
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (f *rebalanceFlags) awaitIdle(cmd *cobra.Command) error {
 }
 
 func cancelReassignments(cmd *cobra.Command, f *connect.Flags) error {
-	canceled, err := connect.Query(cmd.Context(), f, reassign.Cancel)
+	canceled, err := connect.Query(cmd.Context(), f, connect.RetryConnected, reassign.Cancel)
 	if err != nil {
 		return err
 	}

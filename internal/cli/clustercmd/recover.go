@@ -149,7 +149,9 @@ func (r *recovery) adopt(dirs []*datadir.Dir, cluster string) error {
 
 // rejoin makes a node a member of the recovered cluster.
 func rejoin(cmd *cobra.Command, f *connect.Flags, r *recovery, dirs []*datadir.Dir) error {
-	overview, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (admin.Overview, error) { return a.DescribeCluster(ctx) })
+	overview, err := connect.Query(cmd.Context(), f, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (admin.Overview, error) {
+		return a.DescribeCluster(ctx)
+	})
 	id := overview.ClusterID
 	switch {
 	case err != nil:

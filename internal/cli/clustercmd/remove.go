@@ -36,7 +36,7 @@ its replicas, unless a new node has taken its id.`,
 
 func removeNode(cmd *cobra.Command, f *connect.Flags, id model.NodeID, force, yes bool) error {
 	removal, err := cmdline.Ask(cmd, yes, func() (*reassign.Removal, cmdline.Question, error) {
-		removal, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (*reassign.Removal, error) {
+		removal, err := connect.Query(cmd.Context(), f, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (*reassign.Removal, error) {
 			return reassign.PlanRemoval(ctx, a, id, force)
 		})
 		if err != nil {

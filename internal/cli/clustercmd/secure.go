@@ -56,7 +56,7 @@ func secure(cmd *cobra.Command, f *connect.Flags, on bool) error {
 	if on {
 		change, to, text = (*admin.Client).Upgrade, clustertls.RejectPlain, "all nodes now connect with mutual TLS, and reject plaintext from nodes\nnew nodes need the key: barnabas cluster key\n"
 	}
-	err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+	err := f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 		return change(a, ctx, map[string]int16{clustertls.Feature: int16(to)})
 	})
 	if errors.Is(err, wire.InvalidUpdateVersion) {
@@ -71,7 +71,7 @@ func secure(cmd *cobra.Command, f *connect.Flags, on bool) error {
 func rotateKey(cmd *cobra.Command, f *connect.Flags) error {
 	// The first request ends an interrupted rotation. Its key may have leaked since, so a whole rotation follows.
 	for _, phase := range []clustertls.Phase{clustertls.OneKey, clustertls.DialNewKey, clustertls.OneKey} {
-		if err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return enterPhase(ctx, a, phase) }); err != nil {
+		if err := f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error { return enterPhase(ctx, a, phase) }); err != nil {
 			return err
 		}
 	}

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/health"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/internal/private/finding"
 	"github.com/barnabas-log/barnabas/internal/private/healthcheck"
 )
@@ -126,19 +127,12 @@ func judgeHealth(mustBeHealthy, allowsDemoted bool) judge {
 
 // runStatus prints a verdict on the cluster, after waiting for one that is not a failure.
 func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, decide judge) error {
+	f.ReportsOnNodes = true
 	until := time.Now().Add(wait)
 	for {
-		var h *health.Cluster
-		err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) (err error) {
-			if err := f.Bootstrap(ctx, m); err != nil {
-				return err
-			}
-			h, err = health.Examine(ctx, m, time.Now())
-			return err
-		})
+		h, reachesNoNode, err := examine(cmd.Context(), f)
 		var v verdict
 		if err == nil {
-			h.CompareBootstrap(health.AskBootstrap(cmd.Context(), f.Brokers, f.Conn))
 			if v, err = decide(h); err != nil {
 				return err
 			}
@@ -151,6 +145,9 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, decide 
 		case err != nil:
 			return err
 		default:
+			if reachesNoNode {
+				cmdline.Warn(cmd, `no node responds at the address that it advertises (advertised.listeners): see "barnabas doctor"`)
+			}
 			if err := f.Print(cmd.OutOrStdout(), v.result, v.print); err != nil || v.failure == "" {
 				return err
 			}
@@ -164,6 +161,28 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, decide 
 			return cmd.Context().Err()
 		}
 	}
+}
+
+// examine returns the health report. If it reaches no node, the advertised addresses are at fault, because a bootstrap address has
+// responded. Any single node may be dead instead.
+func examine(ctx context.Context, f *connect.Flags) (_ *health.Cluster, reachesNoNode bool, _ error) {
+	ctx, cancel := f.WithTimeout(ctx)
+	defer cancel()
+	m := f.Open()
+	defer m.Close()
+
+	var bootstrap health.Bootstrap
+	var asking sync.WaitGroup
+	asking.Go(func() { bootstrap = health.AskBootstrap(ctx, f.Brokers, f.Conn) })
+	taken, err := snapshot.Take(ctx, m, health.Needs())
+	asking.Wait()
+	if err = cmp.Or(err, taken.TopicSettingsErr); err != nil {
+		return nil, false, err
+	}
+
+	h := health.Assess(ctx, m, taken, time.Now())
+	h.CompareBootstrap(bootstrap)
+	return h, len(taken.LogDirs.Of) == 0 && taken.LogDirs.Err() != nil, nil
 }
 
 // printHealth prints what cluster status found.

@@ -13,7 +13,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/ops/placement/voters"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 func newClusterVotersCmd(f *connect.Flags) *cobra.Command {
@@ -65,14 +67,17 @@ func quorumRole(isLeader, isVoter bool) string {
 }
 
 func printVoters(cmd *cobra.Command, f *connect.Flags) error {
-	quorum, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (*voters.Quorum, error) {
-		return voters.DescribeWithin(ctx, a, f.ControllerWait(cmd.OutOrStdout()))
+	quorum, err := connect.Query(cmd.Context(), f, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (*voters.Quorum, error) {
+		quorum, err := voters.DescribeWithin(ctx, a, f.ControllerWait(cmd.OutOrStdout()))
+		if err != nil || quorum.HasLeader() {
+			return quorum, err
+		}
+		var missing incomplete.List
+		missing.Warn("the lag; the observers", wire.NotController)
+		return quorum, missing.Err()
 	})
-	if err != nil {
+	if err := connect.ReportGaps(cmd.ErrOrStderr(), err); err != nil {
 		return err
-	}
-	if !quorum.HasLeader() {
-		_ = connect.ReportGaps(cmd.ErrOrStderr(), f.WithoutController(cmd.Context(), "the lag; the observers")) // Warnings are no error.
 	}
 	return f.Print(cmd.OutOrStdout(), quorum.Members, func(out io.Writer) error {
 		return output.WriteRows(out, "NODE\tRACK\tQUORUM\tLAG\tDIRECTORY", quorum.Members, func(w io.Writer, v voters.Member) {
@@ -89,7 +94,7 @@ func printVoters(cmd *cobra.Command, f *connect.Flags) error {
 }
 
 func changeVoter(cmd *cobra.Command, f *connect.Flags, id model.NodeID, change func(context.Context, *admin.Client, model.NodeID) error) error {
-	_, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (any, error) { return nil, change(ctx, a, id) })
+	err := f.Call(cmd.Context(), connect.RetryConnected, func(ctx context.Context, a *admin.Client) error { return change(ctx, a, id) })
 	if err != nil {
 		return err
 	}

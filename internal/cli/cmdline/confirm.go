@@ -53,7 +53,7 @@ func About(effects ...string) Question {
 // and if the basis of the question no longer holds, the new one is asked. With --yes, nothing is asked. If stdin is no terminal,
 // the answer is no, except for a [StatedJob].
 //
-// The time at the prompt must not count against a request timeout, so do not call this inside Flags.WithAdmin or Flags.WithCluster.
+// The time at the prompt must not count against a request timeout, so do not call this inside Flags.Call or connect.Query.
 func Ask[Change any](cmd *cobra.Command, yes bool, prepare func() (Change, Question, error)) (Change, error) {
 	change, q, err := prepare()
 	for err == nil {

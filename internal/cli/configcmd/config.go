@@ -145,8 +145,8 @@ func (f *describeFlags) run(cmd *cobra.Command, a []string) error {
 			}
 			return f.describeKind(ctx, client, r.Kind, keys)
 		},
-		Show: func(out io.Writer, list []resourceSettings) error { return f.show(out, list, named) },
-		Once: true,
+		Show:    func(out io.Writer, list []resourceSettings) error { return f.show(out, list, named) },
+		Retries: connect.RetryFailover,
 	}.Run(cmd, f.Flags)
 }
 
@@ -375,7 +375,7 @@ func parseRoleSettings(words []string) ([]dynconfig.Pair, error) {
 
 // Alter applies a change of settings and prints it. A change that deletes records or weakens durability needs confirmation.
 func Alter(cmd *cobra.Command, f *connect.Flags, r dynconfig.Resource, a *dynconfig.Alteration, yes bool) error {
-	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, client *admin.Client) error {
+	err := f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, client *admin.Client) error {
 		if err := checkUnset(ctx, client, r, a.Unset, cmd.ErrOrStderr()); err != nil {
 			return err
 		}
@@ -385,7 +385,7 @@ func Alter(cmd *cobra.Command, f *connect.Flags, r dynconfig.Resource, a *dyncon
 		err = cmdline.Confirm(cmd, yes, func() (cmdline.Question, error) { return questionAbout(cmd.Context(), f, r, a) })
 	}
 	if err == nil {
-		err = f.WithAdmin(cmd.Context(), func(ctx context.Context, client *admin.Client) error { return dynconfig.Alter(ctx, client, r, a) })
+		err = f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, client *admin.Client) error { return dynconfig.Alter(ctx, client, r, a) })
 	}
 	if err != nil {
 		return err
@@ -394,7 +394,7 @@ func Alter(cmd *cobra.Command, f *connect.Flags, r dynconfig.Resource, a *dyncon
 }
 
 func questionAbout(ctx context.Context, f *connect.Flags, r dynconfig.Resource, a *dynconfig.Alteration) (q cmdline.Question, err error) {
-	err = f.WithAdmin(ctx, func(ctx context.Context, client *admin.Client) error {
+	err = f.Call(ctx, connect.RetryFailover, func(ctx context.Context, client *admin.Client) error {
 		live := consequences.Cluster{Admin: client, Name: f.ClusterName}
 		report := live.Assess(ctx, consequences.Settings{Resource: r, Alteration: a})
 		q = cmdline.Question{Effects: report.All(), Basis: report.Basis, IsNeedless: a.DryRun || len(report.Risks) == 0}
@@ -505,7 +505,7 @@ func printNothingSet(cmd *cobra.Command, f *connect.Flags, report any, of string
 
 // overriddenKeys returns the keys that are set on r itself, not inherited.
 func (f *changeFlags) overriddenKeys(ctx context.Context, r dynconfig.Resource) (keys []string, err error) {
-	err = f.WithAdmin(ctx, func(ctx context.Context, client *admin.Client) error {
+	err = f.Call(ctx, connect.RetryFailover, func(ctx context.Context, client *admin.Client) error {
 		list, err := dynconfig.Describe(ctx, client, r, dynconfig.DescribeOptions{})
 		for _, s := range list {
 			if r.Overrides(s) {

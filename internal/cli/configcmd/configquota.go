@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
 )
@@ -52,7 +53,7 @@ func (f *configFlags) quotaTarget(a []string) (q quotaTarget, rest []string, ok 
 // describeQuotas prints the quotas of one entity, or of all entities of a type.
 func (f *describeFlags) describeQuotas(cmd *cobra.Command, q quotaTarget, keys []string) error {
 	var list []quotaLine
-	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
+	err := f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) (err error) {
 		if !q.named {
 			list, err = quotasWith(ctx, a, nil)
 			return err

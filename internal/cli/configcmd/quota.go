@@ -219,7 +219,7 @@ func newQuotaUnsetCmd(connection *connect.Flags) *cobra.Command {
 // unset removes quotas of an entity; all of them if no key is given.
 func (f *quotaFlags) unset(cmd *cobra.Command, e admin.Entity, keys []string, dryRun bool) error {
 	var set map[string]float64
-	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
+	err := f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) (err error) {
 		set, err = a.QuotasOf(ctx, e)
 		if meant, invalid := adminacl.CorrectEntity(e); err == nil && len(set) == 0 && invalid == nil && meant.String() != e.String() {
 			e = meant // An entity with a mistake comes first, because its quotas could otherwise not be removed.
@@ -274,7 +274,7 @@ func (f *quotaFlags) alter(cmd *cobra.Command, e admin.Entity, c *quotaChange) (
 			return misuse.Errorf("%v", err)
 		}
 	}
-	err = f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+	err = f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) error {
 		return adminerr.Wrap("quota of "+formatEntity(e), c.apply(ctx, a, e))
 	})
 	if err != nil {
@@ -350,7 +350,7 @@ func newQuotaListCmd(connection *connect.Flags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list, err := connect.ResultOf(cmd.Context(), f.WithAdmin, func(ctx context.Context, a *admin.Client) ([]quotaLine, error) {
+			list, err := connect.Query(cmd.Context(), f.Flags, connect.RetryFailover, func(ctx context.Context, a *admin.Client) ([]quotaLine, error) {
 				return quotasWith(ctx, a, e)
 			})
 			if err != nil {

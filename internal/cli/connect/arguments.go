@@ -70,7 +70,7 @@ func (f *Flags) ExpandTopics(ctx context.Context, words []string) (names []strin
 
 	var topics []string
 	if slices.ContainsFunc(words, IsPattern) {
-		err = f.WithAdmin(ctx, func(ctx context.Context, a *admin.Client) error {
+		err = f.Call(ctx, RetryFailover, func(ctx context.Context, a *admin.Client) error {
 			all, err := lookup.AllTopics(ctx, a)
 			for _, t := range all {
 				if !t.Internal && t.Name != metadata.SchemasTopic {

@@ -47,7 +47,9 @@ type dialer struct {
 	connect   DialFunc
 	notes     io.Writer
 	advised   *syncmap.Map // Shared by the dialers of a command that polls.
-	mu        struct {
+	// omitsAdvertised limits the advice to the bootstrap addresses.
+	omitsAdvertised bool
+	mu              struct {
 		sync.Mutex
 		connected bool                   // Some address has been reached.
 		failing   map[string]*time.Timer // Keyed by address. A timer runs from the first attempt until an attempt succeeds.
@@ -90,6 +92,9 @@ func (d *dialer) advise(address string) {
 	// Skip an unreachable bootstrap address once a connection has succeeded. Users list several because any node may be
 	// down.
 	if d.mu.connected && len(d.bootstrap) > 1 && slices.Contains(d.bootstrap, address) {
+		return
+	}
+	if d.omitsAdvertised && !slices.Contains(d.bootstrap, address) {
 		return
 	}
 	if _, isRepeated := d.advised.LoadOrStore(address, true); isRepeated {

@@ -5,14 +5,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -21,18 +19,16 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/clientconfig"
 	"github.com/barnabas-log/barnabas/internal/lib/awsprofile"
-	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
-	"github.com/barnabas-log/barnabas/wire"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 )
 
 // Flags are the flags of every command that connects to a cluster.
@@ -63,8 +59,12 @@ type Flags struct {
 	// KeyWithoutCert, if not nil, receives the value of --key when that cannot be a TLS key. Its error ends the command.
 	KeyWithoutCert func(value string) error
 	Conn           conn.Options // Set by check.
-	Registry       string       // The schema registry, or "" if there is none.
-	FlagSet        *pflag.FlagSet
+	// ReportsOnNodes leaves out the advice on an advertised address that does not respond, because the command's result covers that node.
+	ReportsOnNodes bool
+	// RegistryWait, if not 0, limits the wait for the built-in registry while the leader of its topic is out of reach.
+	RegistryWait time.Duration
+	Registry     string // The schema registry, or "" if there is none.
+	FlagSet      *pflag.FlagSet
 }
 
 // commonKey is the annotation of the flags that [Flags.Add] registers.
@@ -116,6 +116,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	cmd.PersistentPreRunE = func(running *cobra.Command, _ []string) error {
 		f.notes = running.ErrOrStderr()
 		f.dial = DialerOf(running.Context())
+		running.SetContext(snapshot.ShareSilences(running.Context()))
 		return f.check()
 	}
 }
@@ -289,123 +290,6 @@ func isIP(host string) bool {
 	return err == nil
 }
 
-// Open returns a client of the cluster. It has not dialled yet.
-func (f *Flags) Open() *cluster.Map {
-	notes := cmp.Or(f.notes, io.Writer(os.Stderr))
-	if f.quiet {
-		notes = io.Discard
-	}
-	d := newDialer(f.Brokers, notes, f.advised)
-	if f.dial != nil {
-		d.connect = f.dial
-	}
-
-	o := f.Conn
-	o.ClientID, o.SoftwareVersion, o.Dial = cmp.Or(o.ClientID, "barnabas-cli"), buildinfo.Version, d.dial
-	seeds := f.seeds(&o)
-	return cluster.New(seeds, func(address string) cluster.Conn { return conn.New(address, o) })
-}
-
-// seeds returns the bootstrap addresses, beginning with one that has responded. It makes the connections with the options o note which
-// those are. So a command with several clients waits only once for an address that is silent.
-func (f *Flags) seeds(o *conn.Options) []string {
-	if f.responder == nil || len(f.Brokers) == 1 {
-		return f.Brokers
-	}
-	o.Observe = func(e conn.Exchange) {
-		if e.Err == nil && e.Key == wire.MetadataKey && slices.Contains(f.Brokers, e.Address) {
-			f.responder.Store(&e.Address)
-		}
-	}
-
-	responder := f.responder.Load()
-	if responder == nil {
-		return f.Brokers
-	}
-	others := slices.DeleteFunc(slices.Clone(f.Brokers), func(address string) bool { return address == *responder })
-	return append([]string{*responder}, others...)
-}
-
-// Bootstrap lets a new client find an address that responds, if there are several. A lookup passes over a silent one after seconds, but
-// any other first request would wait for it. It returns an error only if the time is up, and leaves other failures to that request.
-func (f *Flags) Bootstrap(ctx context.Context, m *cluster.Map) error {
-	if len(f.Brokers) == 1 {
-		return nil
-	}
-	if _, err := m.Nodes(ctx); err != nil && ctx.Err() != nil {
-		return err
-	}
-	return nil
-}
-
-// WithTimeout returns a context with the request timeout.
-func (f *Flags) WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, f.Timeout, fmt.Errorf("timed out after %s: %w", f.Timeout, context.DeadlineExceeded))
-}
-
-// WithCluster calls do with a cluster client and the request timeout.
-func (f *Flags) WithCluster(ctx context.Context, do func(ctx context.Context, m *cluster.Map) error) error {
-	ctx, cancel := f.WithTimeout(ctx)
-	defer cancel()
-	m := f.Open()
-	defer m.Close()
-	return do(ctx, m)
-}
-
-// WithAdmin calls do with an admin client and the request timeout. Failures other than a controller failover are reported at once.
-// If there is no active controller, the error says so; see [Flags.WatchController].
-func (f *Flags) WithAdmin(ctx context.Context, do func(ctx context.Context, a *admin.Client) error) error {
-	explain := f.WatchController(ctx)
-	return explain(f.withAdmin(ctx, do))
-}
-
-func (f *Flags) withAdmin(ctx context.Context, do func(ctx context.Context, a *admin.Client) error) error {
-	return f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error {
-		if err := f.Bootstrap(ctx, m); err != nil {
-			return err
-		}
-		return do(ctx, admin.New(m).OnceExceptFailover())
-	})
-}
-
-// WithRetries is like [Flags.WithAdmin], but the client retries until the request timeout, unless a broker rejects the
-// TLS or SASL handshake.
-func (f *Flags) WithRetries(ctx context.Context, do func(ctx context.Context, a *admin.Client) error) error {
-	explain := f.WatchController(ctx)
-	return explain(f.withRetries(ctx, do))
-}
-
-func (f *Flags) withRetries(ctx context.Context, do func(ctx context.Context, a *admin.Client) error) error {
-	return f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error {
-		if err := CheckHandshake(ctx, m); err != nil {
-			return err
-		}
-		return do(ctx, admin.New(m))
-	})
-}
-
-// CheckHandshake connects to a broker, and returns an error if that fails because of TLS or SASL settings. Retries would
-// not help then, although a client treats a TLS alert as a network error.
-func CheckHandshake(ctx context.Context, m *cluster.Map) error {
-	if _, err := m.Nodes(ctx); errors.Is(err, conn.ErrTLS) || errors.Is(err, conn.ErrAuthentication) {
-		return err
-	}
-	return nil
-}
-
-// WithSession calls do with an admin client for an operation that may take longer than the request timeout. It fails at
-// once if no broker is reachable. After that the client retries, so that the operation survives a failover.
-func (f *Flags) WithSession(ctx context.Context, do func(a *admin.Client) error) error {
-	m := f.Open()
-	defer m.Close()
-	first, cancel := f.WithTimeout(ctx)
-	defer cancel()
-	if _, err := m.Nodes(first); err != nil {
-		return err
-	}
-	return do(admin.New(m))
-}
-
 // Print writes v as JSON if that was requested, and otherwise calls show.
 func (f *Flags) Print(out io.Writer, v any, show func(io.Writer) error) error {
 	if !f.JSON {
@@ -425,31 +309,4 @@ func (f *Flags) Printf(cmd *cobra.Command, v any, format string, args ...any) er
 		_, err := fmt.Fprintf(out, format, args...)
 		return err
 	})
-}
-
-// ResultOf returns what read does with the client of a method such as [Flags.WithAdmin].
-func ResultOf[Client, T any](
-	ctx context.Context, with func(context.Context, func(context.Context, Client) error) error, read func(context.Context, Client) (T, error),
-) (result T, err error) {
-	err = with(ctx, func(ctx context.Context, client Client) (err error) {
-		result, err = read(ctx, client)
-		return err
-	})
-	return result, err
-}
-
-// Query calls read with a client and the request timeout, as [Flags.WithSession] does, and returns its result. If the controller or a
-// broker does not respond, it says so to a terminal during the wait, and in the error.
-func Query[T any](ctx context.Context, f *Flags, read func(ctx context.Context, a *admin.Client) (T, error)) (result T, err error) {
-	limited, cancel := f.WithTimeout(ctx)
-	defer cancel()
-	err = f.WithSession(limited, func(a *admin.Client) (err error) {
-		stop := f.WatchCluster(ctx)
-		result, err = read(limited, a)
-		if outages := stop(); outages != nil && lacksCauses(ctx, err) {
-			return withCauses(err, outages)
-		}
-		return f.Explain(ctx, err, f.checkCluster)
-	})
-	return result, err
 }

@@ -16,10 +16,11 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/cli/process"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
-	"github.com/barnabas-log/barnabas/wire"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // Reading is what a command reads from a cluster that may respond only in part. A script may be running during a failover, so it waits
@@ -36,8 +37,8 @@ type Reading[T any] struct {
 	Notes func(result T) []string
 	// Remarks returns sentences for standard error, which follow the result. It may be nil.
 	Remarks func(result T) []string
-	// Once makes the read fail at once where the client of [Flags.WithAdmin] would. By default, it retries as with [Flags.WithRetries].
-	Once bool
+	// Retries applies to the read that waits. The surveys repeat nothing.
+	Retries Retries
 	// AcceptsGaps ends the command with the result of its first read. By default, it waits until the timeout for what an outage withholds.
 	AcceptsGaps bool
 	// EndsAtSurvey makes a survey's result final, even if it is incomplete. It is for a terminal that cannot show an interim result.
@@ -153,13 +154,9 @@ func ReportGaps(notes io.Writer, err error) error {
 func (r Reading[T]) Gather(ctx context.Context, f *Flags, onWait func(interim T, missing error)) (T, error) {
 	ctx, cancel := f.WithTimeout(ctx)
 	defer cancel()
-	with := f.withRetries // The surveys find the causes.
-	if r.Once {
-		with = f.withAdmin
-	}
 	read := func(ctx context.Context) (T, error) {
-		result, err := ResultOf(ctx, with, func(ctx context.Context, a *admin.Client) (T, error) { return r.Read(ctx, a.Strict()) })
-		if !r.AcceptsGaps && incomplete.IsPartial(err) && incomplete.LacksByOutage(err) {
+		result, err := withClient(ctx, f, r.Retries, func(ctx context.Context, a *admin.Client) (T, error) { return r.Read(ctx, a.Strict()) })
+		if r.awaitsRest(err) {
 			<-ctx.Done() // The surveys repeat the read.
 		}
 		return result, err
@@ -177,16 +174,27 @@ func (r Reading[T]) Gather(ctx context.Context, f *Flags, onWait func(interim T,
 	}.Run(ctx)
 }
 
+// awaitsRest reports whether a read has given up on something that the cluster may still deliver before the timeout.
+func (r Reading[T]) awaitsRest(err error) bool {
+	if incomplete.IsPartial(err) {
+		return !r.AcceptsGaps && incomplete.LacksByOutage(err)
+	}
+	// A connection gives up on a silent node after ten seconds.
+	failure, isFromAdmin := errors.AsType[*admin.Error](err)
+	return isFromAdmin && failure.Node != model.NoNode && errors.Is(failure, context.DeadlineExceeded)
+}
+
 // survey reads without waiting for anything. m must have its own connections, on which no request that waits is ahead of the survey's.
 func (r Reading[T]) survey(ctx context.Context, f *Flags, m *cluster.Map) (T, error) {
-	_ = f.Bootstrap(ctx, m) // The read reports the failure.
-	a := snapshot.Within(f.scaled(snapshot.ResponseLimit)).Prompt(admin.New(m))
+	// All brokers are asked from the start, so that the wait for a silent one does not follow the read's earlier steps.
+	stopAsking := process.InBackground(ctx, func(ctx context.Context) { _ = f.Outages(ctx, checkNodes) })
+	defer stopAsking()
+	a := f.promptClient(m)
 	result, err := r.Read(ctx, a)
 
-	// A coordinator without a quorum sends its clients away, and a read that needs no other broker has not met those at fault.
 	namesSilentNode := errors.As(err, new(net.Error))
-	if errors.Is(err, wire.NotCoordinator) && !incomplete.IsPartial(err) && !namesSilentNode {
-		err = errors.Join(err, incomplete.Because(snapshot.CheckNodes(ctx, a, "")))
+	if incomplete.IsPartial(err) || namesSilentNode {
+		return result, err
 	}
-	return result, err
+	return result, withCauses(err, snapshot.LostVoters(ctx, a, "", err))
 }

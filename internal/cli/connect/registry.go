@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -69,7 +70,33 @@ func (f *Flags) BuiltInRegistry(ctx context.Context, m admin.Cluster) (*serde.Re
 	case err != nil:
 		return nil, err
 	}
+	if f.RegistryWait > 0 {
+		transport = watchedRegistry{transport, f, time.Now().Add(f.RegistryWait)}
+	}
 	return serde.NewWithClient(f.registryClient(transport)), nil
+}
+
+// watchedRegistry applies [Flags.RegistryWait]. A registry that is only loading its topic gets all the time.
+type watchedRegistry struct {
+	transport http.RoundTripper
+	flags     *Flags
+	waitEnd   time.Time
+}
+
+// slowRegistryResponse keeps the requests of a large export from causing a check each.
+const slowRegistryResponse = 250 * time.Millisecond
+
+func (w watchedRegistry) RoundTrip(request *http.Request) (*http.Response, error) {
+	ctx, giveUp := context.WithCancelCause(request.Context())
+	defer giveUp(nil) // The tunnel returns a response only when it has all of the body.
+	delay := max(time.Until(w.waitEnd), slowRegistryResponse)
+	stop := w.flags.checkAfter(ctx, delay, func(error) { giveUp(context.DeadlineExceeded) }, checkRegistry)
+	defer stop()
+	return w.transport.RoundTrip(request.WithContext(ctx))
+}
+
+func checkRegistry(ctx context.Context, a *admin.Client) error {
+	return lookup.CheckLeaders(ctx, a, []model.Partition{{Topic: metadata.SchemasTopic}})
 }
 
 func (f *Flags) registryClient(transport http.RoundTripper) *http.Client {
@@ -84,9 +111,7 @@ func (f *Flags) ExplainRegistry(ctx context.Context) error {
 	if f.Registry != "" || ctx.Err() != nil { // The registry may belong to another cluster.
 		return nil
 	}
-	return incomplete.Because(f.Outages(ctx, func(ctx context.Context, a *admin.Client) error {
-		return lookup.CheckLeaders(ctx, a, []model.Partition{{Topic: metadata.SchemasTopic}})
-	}))
+	return incomplete.Because(f.Outages(ctx, checkRegistry))
 }
 
 // WarnIfStale prints a warning if a registry, which may be nil, has responded without its latest changes.

@@ -87,7 +87,6 @@ func (f *Flags) Assess(ctx context.Context, change consequences.Change) conseque
 	defer cancel()
 	m := f.Open()
 	defer m.Close()
-	_ = f.Bootstrap(ctx, m) // The report says what could not be read.
 	live := consequences.Cluster{Admin: admin.New(m).Once(), Name: f.ClusterName}
 	return live.Assess(ctx, change)
 }

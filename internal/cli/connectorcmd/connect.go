@@ -52,7 +52,7 @@ func withManager(ctx context.Context, f *connect.Flags, do func(context.Context,
 	if w == nil {
 		return misuse.Errorf("this needs a Connect worker: add --connect-url http://HOST:8083, or connect.url to the cluster's entry in the clusters file")
 	}
-	return f.WithAdmin(ctx, func(ctx context.Context, a *admin.Client) error {
+	return f.Call(ctx, connect.RetryFailover, func(ctx context.Context, a *admin.Client) error {
 		m, err := connectors.Manage(ctx, a, w)
 		if err != nil {
 			return err

@@ -65,6 +65,7 @@ in that list, except for maintenance mode and manual demotions.`,
 }
 
 func (f *doctorFlags) run(cmd *cobra.Command) error {
+	f.ReportsOnNodes = true
 	m := f.Open()
 	defer m.Close()
 	status := output.StatusLine(cmd.ErrOrStderr())

@@ -234,7 +234,7 @@ func newGroupDeleteCmd(f *connect.Flags) *cobra.Command {
 		if err := confirmDeletion(cmd, f, yes, group, fmt.Sprintf("this deletes group %s and its committed offsets", phrase.Printable(group))); err != nil {
 			return err
 		}
-		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+		return f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 			return adminerr.First(a.DeleteGroups(ctx, group))
 		})
 	})
@@ -245,7 +245,7 @@ func confirmDeletion(cmd *cobra.Command, f *connect.Flags, yes bool, group, effe
 	return cmdline.Confirm(cmd, yes, func() (q cmdline.Question, err error) {
 		q.Effects = []string{effect}
 		if cmdline.WillAsk(cmd, yes) {
-			q.Basis, err = connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (basis.Basis, error) {
+			q.Basis, err = connect.Query(cmd.Context(), f, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (basis.Basis, error) {
 				return groups.BasisOf(ctx, a, group), nil
 			})
 		}
@@ -273,6 +273,6 @@ also forgets which records were acknowledged.`,
 		if err := confirmDeletion(cmd, f, yes, group, fmt.Sprintf("this deletes the offsets of group %s for %s", phrase.Printable(group), strings.Join(topics, ", "))); err != nil {
 			return err
 		}
-		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return groups.DeleteOffsets(ctx, a, group, topics) })
+		return f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error { return groups.DeleteOffsets(ctx, a, group, topics) })
 	})
 }

@@ -34,7 +34,7 @@ func explainMissingGroup(cmd *cobra.Command, f *connect.Flags, group string, fai
 	if !errors.Is(failure, wire.GroupIDNotFound) {
 		return
 	}
-	_ = f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error { // The command reports its own failure.
+	_ = f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) error { // The command reports its own failure.
 		if r := facts.MissingGroup(ctx, a, group, sinksOf(f)); len(r.Notes) > 0 {
 			connect.PrintRemarks(cmd.ErrOrStderr(), remarksOn(cmd, &r))
 		}

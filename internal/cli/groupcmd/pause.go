@@ -25,7 +25,7 @@ Consumers that assign their own partitions are no members, and read on.`,
 		Example: "  barnabas group pause billing",
 	}
 	return f.GroupCommand(cmd, func(cmd *cobra.Command, group string) error {
-		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+		return f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 			warnings, err := groups.Pause(ctx, a, group)
 			cmdline.Warn(cmd, warnings...)
 			if err == nil {
@@ -44,7 +44,7 @@ func newGroupResumeCmd(f *connect.Flags) *cobra.Command {
 		Example:     "  barnabas group resume billing",
 	}
 	return f.GroupCommand(cmd, func(cmd *cobra.Command, group string) error {
-		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+		return f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 			switch err := groups.Resume(ctx, a, group); {
 			case errors.Is(err, groups.ErrNotPaused):
 				cmd.PrintErrf("group %s was not paused\n", phrase.Printable(group))

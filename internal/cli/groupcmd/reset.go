@@ -133,7 +133,7 @@ func (f *resetFlags) reset(cmd *cobra.Command, group string) error {
 	change := groups.ChangeTo(preview.Offsets(), preview.Members)
 	change.IsShare = f.share
 	change.OnLetGo = func(last []groups.Offset) { preview.Moves = groups.MovesAfterRunning(last, preview.Offsets()) }
-	err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return groups.Reset(ctx, a, group, change) })
+	err = f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error { return groups.Reset(ctx, a, group, change) })
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (f *resetFlags) prepare(cmd *cobra.Command, group string, reading connect.R
 	q := cmdline.Question{Show: show, Text: text, Basis: preview.Basis}
 	if err == nil && preview.Members > 0 {
 		q.NeedsYes, q.Effects = true, []string{groups.RunningEffect(group, preview.Members)}
-		err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return groups.CheckRunning(ctx, a, group) })
+		err = f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error { return groups.CheckRunning(ctx, a, group) })
 	}
 	return preview, q, err
 }

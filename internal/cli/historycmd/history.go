@@ -69,7 +69,7 @@ func (f *historyFlags) run(cmd *cobra.Command, args []string) error {
 	if err := f.completeQuery(args); err != nil {
 		return err
 	}
-	page, err := connect.ResultOf(cmd.Context(), f.WithRetries, func(ctx context.Context, a *admin.Client) (history.Page, error) {
+	page, err := connect.Query(cmd.Context(), &f.Flags, connect.RetryAll, func(ctx context.Context, a *admin.Client) (history.Page, error) {
 		return history.Fetch(ctx, a.Cluster(), f.query, f.connectionFlags())
 	})
 	if err != nil {

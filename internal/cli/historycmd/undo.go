@@ -84,7 +84,7 @@ func (f *undoFlags) run(cmd *cobra.Command, args []string) error {
 func (f *undoFlags) plan(unlimited context.Context, m *cluster.Map, args []string) (*undo.Plan, error) {
 	ctx, cancel := f.WithTimeout(unlimited)
 	defer cancel()
-	explain := f.WatchController(unlimited)
+	explain := f.WatchCluster(unlimited)
 	defer explain(nil)
 	page, err := f.selectEntries(ctx, m, args)
 	if err != nil {
@@ -125,9 +125,6 @@ func (f *undoFlags) selectEntries(ctx context.Context, m *cluster.Map, args []st
 		f.query.Limit = 0
 	}
 
-	if err := f.Bootstrap(ctx, m); err != nil {
-		return page, err
-	}
 	if !hasIDs {
 		return history.Fetch(ctx, m, f.query, nil)
 	}

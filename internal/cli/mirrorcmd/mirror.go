@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
@@ -37,16 +36,10 @@ promote it. The source is never written to. --brokers and the other connection f
 }
 
 // send executes a command, and prints its warnings.
-func send(cmd *cobra.Command, f *connect.Flags, c mirror.Command) (r *mirror.Result, err error) {
-	stopNote := f.WatchCluster(cmd.Context())
-	err = f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-		if _, err := m.Nodes(ctx); err != nil { // This skips a bootstrap address that does not respond.
-			return err
-		}
-		r, err = mirror.Send(ctx, m, c)
-		return err
+func send(cmd *cobra.Command, f *connect.Flags, c mirror.Command) (*mirror.Result, error) {
+	r, err := connect.Query(cmd.Context(), f, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (*mirror.Result, error) {
+		return mirror.Send(ctx, a.Cluster(), c)
 	})
-	_ = stopNote() // The broker says itself that there is no controller.
 	if errors.Is(err, mirror.ErrNoController) {
 		return nil, f.NameSilentNodes(cmd.Context(), err)
 	}

@@ -38,7 +38,7 @@ func QuestionAbout(plan reassign.Plan) cmdline.Question {
 // replication factor.
 func (f *Flags) Run(cmd *cobra.Command, connection *connect.Flags, makePlan func(context.Context, *admin.Client) (reassign.Plan, error)) error {
 	plan, err := cmdline.Ask(cmd, f.Yes || f.DryRun, func() (reassign.Plan, cmdline.Question, error) {
-		plan, err := connect.Query(cmd.Context(), connection, makePlan)
+		plan, err := connect.Query(cmd.Context(), connection, connect.RetryConnected, makePlan)
 		q := QuestionAbout(plan)
 		q.Show = func() error { return connect.ReportGaps(cmd.ErrOrStderr(), plan.Gaps) }
 		return plan, q, err

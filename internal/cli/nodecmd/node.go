@@ -74,7 +74,7 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, only *model.NodeID, top int
 		status.Topics = status.Topics[:min(max(top, 0), len(status.Topics))]
 		return &status, status.Gaps()
 	}
-	return connect.Reading[*nodestatus.Cluster]{Read: read, Show: printCluster, Notes: metricsNotes, Once: true}.Run(cmd, f)
+	return connect.Reading[*nodestatus.Cluster]{Read: read, Show: printCluster, Notes: metricsNotes, Retries: connect.RetryFailover}.Run(cmd, f)
 }
 
 func metricsNotes(c *nodestatus.Cluster) (notes []string) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -98,7 +99,7 @@ func elect(cmd *cobra.Command, f *connect.Flags, e *election, topics []string) e
 		return f.Print(cmd.OutOrStdout(), found, show)
 	}
 	var rejected error
-	err = f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+	err = f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) error {
 		if rejected = e.run(ctx, a, found); len(topics) == 0 {
 			rejected = withoutDeletedTopics(rejected)
 		}
@@ -115,40 +116,48 @@ func elect(cmd *cobra.Command, f *connect.Flags, e *election, topics []string) e
 
 // read returns the partitions that need an election, with the log end offsets of their replicas. Its gaps are warnings.
 func (e *election) read(cmd *cobra.Command, f *connect.Flags, names []string) ([]*electable, error) {
-	ctx := cmd.Context()
-	var found []*electable
-	var lacksController bool
-	err := f.WithAdmin(ctx, func(ctx context.Context, a *admin.Client) error {
-		topics, err := a.Topics(ctx, names...)
-		if err != nil {
-			return err
-		}
-		var waiting map[model.Partition]bool
-		if e.unclean {
-			// Without a response, as from a Kafka with ZooKeeper, only offline partitions are known to wait.
-			asking, cancel := context.WithTimeout(ctx, f.ControllerWait(cmd.OutOrStdout()))
-			defer cancel()
-			waiting, err = health.WaitingWithLeader(asking, a.Cluster())
-			lacksController = incomplete.IsOutage(err)
-		}
-		found, err = e.find(topics, len(names) > 0, waiting)
-		return err
+	found, err := connect.Query(cmd.Context(), f, connect.RetryFailover, func(ctx context.Context, a *admin.Client) ([]*electable, error) {
+		return e.readPartitions(ctx, a, names, f.ControllerWait(cmd.OutOrStdout()))
 	})
+	if len(found) == 0 {
+		return found, err
+	}
+
+	// This has a timeout of its own, because the wait for the controller may have used up the first.
+	endsErr := f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) error {
+		return readLogEnds(ctx, snapshot.Patient().Prompt(a), found)
+	})
+	var missing incomplete.List
+	missing.Add("", err)
+	missing.Warn("the log end offsets", endsErr)
+	return found, missing.Err()
+}
+
+// readPartitions returns the partitions that need an election, with a warning if there is no controller to keep their leaders up to date.
+func (e *election) readPartitions(ctx context.Context, a *admin.Client, names []string, controllerWait time.Duration) ([]*electable, error) {
+	topics, err := a.Topics(ctx, names...)
 	if err != nil {
 		return nil, err
 	}
 
+	ctx, cancel := context.WithTimeout(ctx, controllerWait)
+	defer cancel()
+	var waiting map[model.Partition]bool
+	var controllerErr error
+	if e.unclean { // Without a response, as from a Kafka with ZooKeeper, only offline partitions are known to wait.
+		waiting, controllerErr = health.WaitingWithLeader(ctx, a.Cluster())
+	}
+	found, err := e.find(topics, len(names) > 0, waiting)
+	if err != nil {
+		return nil, err
+	}
 	if !e.unclean && (e.dryRun || len(found) == 0) { // No election follows that would show whether the leaders are up to date.
-		lacksController = errors.Is(f.Outages(ctx, snapshot.CheckController), wire.NotController)
+		controllerErr = snapshot.CheckController(ctx, snapshot.Prompt(a))
 	}
 
 	var missing incomplete.List
-	if lacksController {
-		missing.Warn("", f.WithoutController(ctx, "which partitions have lost their leader since"))
-	}
-	if len(found) > 0 {
-		// This has a timeout of its own, because the wait for the controller may have used up the first.
-		missing.Warn("the log end offsets", f.WithAdmin(ctx, func(ctx context.Context, a *admin.Client) error { return readLogEnds(ctx, a, found) }))
+	if incomplete.IsOutage(controllerErr) {
+		missing.Warn("which partitions have lost their leader since", wire.NotController)
 	}
 	return found, missing.Err()
 }

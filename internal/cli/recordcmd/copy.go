@@ -3,6 +3,7 @@ package recordcmd
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/records/browse"
 	"github.com/barnabas-log/barnabas/internal/ops/records/transfer"
 	"github.com/barnabas-log/barnabas/internal/ops/records/writer"
 )
@@ -118,51 +120,90 @@ func (f *copyFlags) run(cmd *cobra.Command, topics []string) error {
 	}
 	defer d.close()
 
-	// A copy cannot begin with some partitions, because a resumed copy reads only those of its stored progress.
-	found, missing := d.gather(func(extents) error { return nil })
-	countsPart := f.job.DryRun && !f.JSON && len(found) > 0
-	if missing != nil && !countsPart {
+	c := copyRun{copyFlags: f, session: d, target: to, isElsewhere: isElsewhere, topics: topics}
+
+	// A copy cannot begin with some partitions, because a resumed copy reads only those of its stored progress. A dry run can count them.
+	counted := 0
+	countPart := func(found extents) error {
+		if !f.job.DryRun || f.JSON || len(found) == counted {
+			return nil
+		}
+		counted = len(found)
+		return c.countPart(cmd.OutOrStdout(), found)
+	}
+	found, missing := d.gather(countPart)
+	if missing != nil && len(found) == 0 {
 		return missing
 	}
+	if missing != nil {
+		return cmp.Or(countPart(found), missing)
+	}
+
 	ranges, err := d.ranges(found)
 	if err != nil {
 		return err
 	}
 	f.showProgress(cmd, d)
+	result, err := c.transfer(ranges, false)
+	if err != nil && result.Records > 0 && !f.job.DryRun {
+		d.note("copied %s; %s", describeAmount(result), result.Advice)
+	}
+	if err != nil {
+		return to.Explain(d.ctx, d.explain(err), checkTopics(topics[1], f.options.ProgressTopic))
+	}
+	f.timeField.report(d)
+	verb := map[bool]string{false: "copied", true: "would copy"}[f.job.DryRun]
+	return f.Printf(cmd, result, "%s %s from %s to %s\n", verb, describeAmount(result), topics[0], topics[1])
+}
 
+func describeAmount(result transfer.CopyResult) string {
+	return fmt.Sprintf("%s (%s)", phrase.Count(int(result.Records), "record"), units.FormatBytes(float64(result.Bytes)))
+}
+
+// copyRun is a copy whose source is open.
+type copyRun struct {
+	*copyFlags
+	session     *session
+	target      *connect.Flags
+	isElsewhere bool
+	topics      []string
+}
+
+// countPart prints what a dry run finds in the partitions that have responded.
+func (r copyRun) countPart(out io.Writer, found extents) error {
+	// A count of all partitions may follow, which reads these records again.
+	failures, withoutTime, incomplete := r.filter.failures, r.timeField.withoutTime, r.incomplete
+	defer func() { r.filter.failures, r.timeField.withoutTime, r.incomplete = failures, withoutTime, incomplete }()
+
+	ranges, err := r.session.ranges(found)
+	if err != nil {
+		return err
+	}
+	if result, _ := r.transfer(ranges, true); result.Records > 0 { // The missing partitions are the failure to report.
+		fmt.Fprintf(out, "would copy at least %s from %s to %s\n", describeAmount(result), r.topics[0], r.topics[1])
+	}
+	return nil
+}
+
+func (r copyRun) transfer(ranges []browse.Range, lacksPartitions bool) (transfer.CopyResult, error) {
+	f, d, to, topics := r.copyFlags, r.session, r.target, r.topics
 	m := to.Open()
 	defer m.Close()
 	c := f.job
 	c.Options, c.Source, c.Target = f.options, transfer.Endpoint{Cluster: d.m, Topic: topics[0]}, transfer.Endpoint{Cluster: m, Topic: topics[1]}
 	c.Ranges, c.Limit, c.Selection = ranges, int64(f.number), f.selection()
-	c.LacksPartitions = missing != nil
+	c.LacksPartitions = lacksPartitions
 	if f.hasFilter() {
 		c.Match = d.selects
 	}
 	isBuiltIn := f.Registry == "" || f.Registry == connect.NoRegistry
-	if isShared := f.Registry == to.Registry && (!isElsewhere || !isBuiltIn); !f.keepSchemaIDs {
+	if isShared := f.Registry == to.Registry && (!r.isElsewhere || !isBuiltIn); !f.keepSchemaIDs {
 		c.Registries = transfer.Registries{
 			Source: d.view.Registry, Target: registryOf(d.ctx, to, m, d.notes), AreSame: isShared, Keys: d.view.Keys, Values: d.view.Values,
 		}
 	}
-	result, err := c.Run(d.ctx)
-	d.clearProgress()
-	copied := fmt.Sprintf("%s (%s)", phrase.Count(int(result.Records), "record"), units.FormatBytes(float64(result.Bytes)))
-	if err != nil && result.Records > 0 && !c.DryRun {
-		d.note("copied %s; %s", copied, result.Advice)
-	}
-	if missing != nil {
-		if result.Records > 0 {
-			fmt.Fprintf(cmd.OutOrStdout(), "would copy at least %s from %s to %s\n", copied, topics[0], topics[1])
-		}
-		return missing
-	}
-	if err != nil {
-		return to.Explain(d.ctx, d.explain(err), checkTopics(c.Target.Topic, f.options.ProgressTopic))
-	}
-	f.timeField.report(d)
-	verb := map[bool]string{false: "copied", true: "would copy"}[c.DryRun]
-	return f.Printf(cmd, result, "%s %s from %s to %s\n", verb, copied, topics[0], topics[1])
+	defer d.clearProgress()
+	return c.Run(d.ctx)
 }
 
 // selection describes the flags that make one copy another.

@@ -116,14 +116,11 @@ func (d *session) explain(err error) error { return d.flags.Explain(d.ctx, err, 
 
 // warnOfUnread is for a command that has succeeded without having reached the end of some partitions.
 func (d *session) warnOfUnread() error {
+	checks := []connect.Check{checkLeaders(d.parts)}
+	if d.flags.group != "" {
+		checks = append(checks, func(ctx context.Context, a *admin.Client) error { return checkCoordinator(ctx, a, d.flags.group) })
+	}
 	var unread incomplete.List
-	unread.Warn("", d.flags.Outages(d.ctx, func(ctx context.Context, a *admin.Client) error {
-		var missing incomplete.List
-		missing.Add("", checkLeaders(d.parts)(ctx, a))
-		if d.flags.group != "" {
-			missing.Add("", checkCoordinator(ctx, a, d.flags.group))
-		}
-		return missing.Err()
-	}))
+	unread.Warn("", d.flags.Outages(d.ctx, checks...))
 	return connect.ReportGaps(d.notes, unread.Err())
 }

@@ -207,7 +207,7 @@ func addACLs(cmd *cobra.Command, f *connect.Flags, acls []acl.Binding, yes bool)
 
 // changeACLs creates or deletes ACLs and prints them.
 func changeACLs(cmd *cobra.Command, f *connect.Flags, acls []acl.Binding, change func(*admin.Client, context.Context, ...admin.ACL) error, how string) error {
-	err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return change(a, ctx, adminACLs(acls)...) })
+	err := f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error { return change(a, ctx, adminACLs(acls)...) })
 	if err != nil {
 		return adviseOnMissingAuthorizer(err)
 	}
@@ -268,7 +268,7 @@ func newACLListCmd(f *connect.Flags) *cobra.Command {
   barnabas acl list olga --json`,
 		Args: cmdline.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, users []string) error {
-			acls, err := connect.ResultOf(cmd.Context(), f.WithRetries, listACLs)
+			acls, err := connect.Query(cmd.Context(), f, connect.RetryAll, listACLs)
 			if err != nil {
 				return err
 			}

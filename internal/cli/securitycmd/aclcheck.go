@@ -48,7 +48,7 @@ func newACLTestCmd(f *connect.Flags) *cobra.Command {
 func checkAccess(cmd *cobra.Command, f *connect.Flags, principal string, host netip.Addr, action acl.Action) error {
 	var authorizer *acl.Authorizer
 	var missing error
-	err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+	err := f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 		if authorizer, missing = dynconfig.ReadAuthorizer(ctx, a); incomplete.IsFailure(missing) {
 			return adviseOnMissingAuthorizer(missing)
 		}

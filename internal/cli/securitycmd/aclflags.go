@@ -184,7 +184,7 @@ func newACLDeleteCmd(f *connect.Flags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			acls, err := connect.ResultOf(cmd.Context(), f.WithRetries, listACLs)
+			acls, err := connect.Query(cmd.Context(), f, connect.RetryAll, listACLs)
 			if err != nil {
 				return err
 			}

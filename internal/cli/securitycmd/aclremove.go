@@ -42,7 +42,7 @@ the last ACL. --all never removes a deny ACL.`,
 			if err != nil {
 				return err
 			}
-			existing, err := connect.ResultOf(cmd.Context(), f.WithRetries, listACLs)
+			existing, err := connect.Query(cmd.Context(), f, connect.RetryAll, listACLs)
 			if err != nil {
 				return err
 			}
@@ -115,7 +115,7 @@ func planRemoval(ctx context.Context, a *admin.Client, existing, unwanted []acl.
 // removeACLs removes those that it may, and names the clients that have used them. It fails if any must stay.
 func removeACLs(cmd *cobra.Command, f *connect.Flags, existing, unwanted []acl.Binding, widen bool) error {
 	var r rights.Removal
-	err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+	err := f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 		r = planRemoval(ctx, a, existing, unwanted, widen)
 		return nil
 	})

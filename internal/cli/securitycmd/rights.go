@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/ops/access/rights"
@@ -29,8 +28,8 @@ func printNotes(cmd *cobra.Command, notes []string) {
 
 // noteOtherRightsOf is like noteOtherRights for an argument of the acl commands, which may also name a role or every user.
 func noteOtherRightsOf(cmd *cobra.Command, f *connect.Flags, task rights.Task, name string) {
-	_ = f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { // The notes say what could not be read.
-		noteOtherRights(ctx, cmd, f, admin.New(m), task, usersAmong(name)...)
+	_ = f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error { // The notes say what could not be read.
+		noteOtherRights(ctx, cmd, f, a, task, usersAmong(name)...)
 		return nil
 	})
 }

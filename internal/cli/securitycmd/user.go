@@ -64,7 +64,7 @@ func newUserAddCmd(f *connect.Flags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+			err = f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 				task := rights.AddUser
 				if users, _ := a.Once().ScramUsers(ctx); users[names[0]] != nil { // If in doubt, the notes name all rights.
 					task = rights.ChangePassword
@@ -149,7 +149,7 @@ func newUserListCmd(f *connect.Flags) *cobra.Command {
 				Mechanisms []string `json:"mechanisms"`
 			}
 			var all []user
-			err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+			err := f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 				users, err := a.ScramUsers(ctx)
 				if err == nil {
 					users, err = namedUsers(users, names)
@@ -207,7 +207,7 @@ The command fails for the last super user that can authenticate.`,
   barnabas user remove olga --keep-rights`,
 		Args: cmdline.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+			return f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 				return removeUser(ctx, cmd, f, a, names[0], keepRights)
 			})
 		},

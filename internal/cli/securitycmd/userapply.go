@@ -59,7 +59,7 @@ the operations and types.`,
 				return misuse.Errorf("%s: %v", files[0], err)
 			}
 			var changes []userChange
-			err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
+			err = f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) (err error) {
 				var names []string
 				for _, u := range users {
 					names = append(names, u.Name)

@@ -267,9 +267,6 @@ func (s *shell) help() error {
 }
 
 func (s *shell) topicNames(ctx context.Context) ([]string, error) {
-	if err := s.flags.Bootstrap(ctx, s.m); err != nil {
-		return nil, err
-	}
 	topics, err := admin.New(s.m).Topics(ctx)
 	var names []string
 	for i := range topics {

@@ -119,7 +119,9 @@ func sampleTopics(ctx context.Context, a *admin.Client, s *sample) error {
 
 	s.readSizes(ctx, a, &missing)
 	if incomplete.LacksByOutage(missing.Err()) { // If all nodes have responded, the ISRs cannot hide a dead one.
-		doubt := snapshot.CheckReplicaStates(ctx, a, "which replicas are out of sync")
+		asking, cancel := context.WithTimeout(ctx, time.Second) // The sample has already waited for the outage.
+		defer cancel()
+		doubt := snapshot.DoubtReplicaStates(ctx, a, "which replicas are out of sync", snapshot.CheckController(asking, a))
 		missing.Warn("", doubt)
 		s.lacksISRs = doubt != nil
 	}

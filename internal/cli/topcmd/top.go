@@ -79,11 +79,6 @@ JSON, the nodes that are down are listed in downNodes.`,
 				return err
 			}
 
-			ctx, cancel := f.WithTimeout(cmd.Context())
-			defer cancel()
-			if err := f.Bootstrap(ctx, m); err != nil {
-				return err
-			}
 			if once && showsClients {
 				return t.clientsOnce(cmd.Context(), f, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}

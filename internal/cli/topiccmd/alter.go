@@ -93,7 +93,7 @@ topic with records, the command asks first, and a script needs --yes.`,
 
 func addPartitions(cmd *cobra.Command, f *connect.Flags, name string, total int32, dryRun, yes bool) error {
 	send := func(isCheck bool) error {
-		return f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+		return f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) error {
 			add := a.AddPartitions
 			if isCheck {
 				add = a.CheckPartitions
@@ -102,9 +102,11 @@ func addPartitions(cmd *cobra.Command, f *connect.Flags, name string, total int3
 		})
 	}
 	err := cmdline.Confirm(cmd, yes, func() (cmdline.Question, error) {
+		if err := send(true); err != nil { // Do not warn about a change that the broker would reject.
+			return cmdline.Question{}, err
+		}
 		report := f.Assess(cmd.Context(), consequences.AddPartitions(name))
-		q := cmdline.Question{Effects: report.All(), Basis: report.Basis, IsNeedless: dryRun || len(report.Risks) == 0}
-		return q, send(true) // Do not warn about a change that the broker would reject.
+		return cmdline.Question{Effects: report.All(), Basis: report.Basis, IsNeedless: dryRun || len(report.Risks) == 0}, nil
 	})
 	if err == nil && !dryRun {
 		err = send(false)

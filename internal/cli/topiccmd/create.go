@@ -66,7 +66,7 @@ func newTopicCreateCmd(f *connect.Flags) *cobra.Command {
 func createTopics(cmd *cobra.Command, f *connect.Flags, topics []admin.NewTopic, ifNotExists bool) error {
 	var created []admin.Created
 	var rejected map[string]error
-	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
+	err := f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) (err error) {
 		created, err = a.CreateAndDescribeTopics(ctx, topics...)
 		rejected, err = adminerr.Split(err)
 		return err

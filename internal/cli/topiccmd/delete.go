@@ -47,7 +47,7 @@ expand them. Patterns never match Kafka's internal topics or _schemas.`,
 
 // deleteTopics deletes the topics and reports the result for each.
 func deleteTopics(cmd *cobra.Command, f *connect.Flags, names []string) error {
-	rejected, err := connect.ResultOf(cmd.Context(), f.WithAdmin, func(ctx context.Context, a *admin.Client) (map[string]error, error) {
+	rejected, err := connect.Query(cmd.Context(), f, connect.RetryFailover, func(ctx context.Context, a *admin.Client) (map[string]error, error) {
 		return adminerr.Split(a.DeleteTopics(ctx, names...))
 	})
 	if err != nil {

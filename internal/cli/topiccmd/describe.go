@@ -28,6 +28,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/notes"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/topicstats"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -67,7 +68,7 @@ func describeTopics(cmd *cobra.Command, f *connect.Flags, words []string) error 
 			},
 			Show:    printDescription,
 			Remarks: func(d *topicDescription) []string { return d.Notes.Lines() },
-			Once:    true, AcceptsGaps: true,
+			Retries: connect.RetryFailover, AcceptsGaps: true,
 		}.Run(cmd, f)
 	}
 
@@ -148,13 +149,12 @@ func describeBatch(ctx context.Context, a *admin.Client, topics []cluster.Topic,
 	missing.Add("the offsets", offsetsErr)
 	missing.Add(dynconfig.DiskPercentKey, percentsErr)
 	missing.Warn("the size", read.sizes.Gaps(topics...))
-	all, responsive := make([]*topicDescription, len(topics)), make([]cluster.Topic, len(topics))
+	all := make([]*topicDescription, len(topics))
 	for i, t := range topics {
 		all[i] = descriptionOf(t, &read)
-		responsive[i] = all[i].responsivePart(t)
 	}
-	parallel.For(tieredAtOnce, len(all), func(i int) { all[i].addRemoteSizes(ctx, a, responsive[i]) })
-	found := facts.Topics(ctx, a, responsive...)
+	parallel.For(tieredAtOnce, len(all), func(i int) { all[i].addRemoteSizes(ctx, a, all[i].responsivePart(topics[i])) })
+	found := facts.Topics(ctx, snapshot.Prompt(a), topics...) // The notes say which partitions they lack.
 	for _, d := range all {
 		d.Notes = found[d.Name]
 	}

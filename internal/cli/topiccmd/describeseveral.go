@@ -24,7 +24,7 @@ func readingOfSeveral(names, words []string) connect.Reading[[]*topicDescription
 		Read: func(ctx context.Context, a *admin.Client) ([]*topicDescription, error) {
 			return describeAll(ctx, a, names, words)
 		},
-		Show: printDescriptions, Remarks: remarksOnAll, Once: true, AcceptsGaps: true,
+		Show: printDescriptions, Remarks: remarksOnAll, Retries: connect.RetryFailover, AcceptsGaps: true,
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -122,11 +123,11 @@ func NewMeta() *cobra.Command {
 		Example: `  barnabas meta letters
   barnabas meta | jq .Brokers`,
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			return f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+			return f.Call(cmd.Context(), connect.RetryFailover, func(ctx context.Context, a *admin.Client) error {
 				if len(topics) == 0 {
 					topics = nil // Nil selects all topics.
 				}
-				resp, err := m.Metadata(ctx, topics, false)
+				resp, err := snapshot.MapOf(a.Cluster()).Metadata(ctx, topics, false)
 				if err != nil {
 					return err
 				}

@@ -75,7 +75,7 @@ type topicLine struct {
 
 func listTopics(ctx context.Context, f *connect.Flags, out io.Writer, patterns connect.Patterns, internal bool) error {
 	lines := []topicLine{}
-	err := f.WithAdmin(ctx, func(ctx context.Context, a *admin.Client) error {
+	err := f.Call(ctx, connect.RetryFailover, func(ctx context.Context, a *admin.Client) error {
 		topics, err := lookup.AllTopics(ctx, a)
 		lookup.OmitAdding(ctx, a, topics)
 		for _, t := range topics {

@@ -93,7 +93,7 @@ func (f *trimFlags) run(cmd *cobra.Command, topic string) error {
 	}
 	var done []trimmed
 	if len(plan.Before) > 0 {
-		done, err = connect.ResultOf(cmd.Context(), f.WithAdmin, func(ctx context.Context, a *admin.Client) ([]trimmed, error) {
+		done, err = connect.Query(cmd.Context(), f.Flags, connect.RetryFailover, func(ctx context.Context, a *admin.Client) ([]trimmed, error) {
 			return deleteRecords(ctx, a, topic, plan.Before)
 		})
 		if err != nil {
@@ -111,7 +111,7 @@ type trimPlan struct {
 
 func (f *trimFlags) prepare(ctx context.Context, trim consequences.Trim) (trimPlan, cmdline.Question, error) {
 	plan := trimPlan{Trim: trim}
-	err := f.WithAdmin(ctx, func(ctx context.Context, a *admin.Client) (err error) {
+	err := f.Call(ctx, connect.RetryFailover, func(ctx context.Context, a *admin.Client) (err error) {
 		if plan.Before, err = f.trimOffsets(ctx, a, trim.Topic, trim.Time); err == nil && !f.all && f.time == "" {
 			plan.tooShort = dropShortPartitions(ctx, a, plan.Trim)
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
@@ -25,8 +24,8 @@ import (
 )
 
 func deletedTopics(ctx context.Context, f *connect.Flags) ([]undelete.Topic, error) {
-	return connect.ResultOf(ctx, f.WithCluster, func(ctx context.Context, m *cluster.Map) ([]undelete.Topic, error) {
-		return undelete.List(ctx, m)
+	return connect.Query(ctx, f, connect.RetryFailover, func(ctx context.Context, a *admin.Client) ([]undelete.Topic, error) {
+		return undelete.List(ctx, a.Cluster())
 	})
 }
 
@@ -118,8 +117,8 @@ lack records. The topic exists nonetheless.`,
 		if replaces {
 			options = append(options, kepttopics.Replace)
 		}
-		r, err := connect.ResultOf(cmd.Context(), f.WithCluster, func(ctx context.Context, m *cluster.Map) (undelete.Result, error) {
-			return undelete.Restore(ctx, m, t, name, options...)
+		r, err := connect.Query(cmd.Context(), f, connect.RetryFailover, func(ctx context.Context, a *admin.Client) (undelete.Result, error) {
+			return undelete.Restore(ctx, a.Cluster(), t, name, options...)
 		})
 		if errors.Is(err, wire.TopicAlreadyExists) {
 			return fmt.Errorf("topic %s exists: take its place with --replace, or choose another name with --as", name)
@@ -152,7 +151,8 @@ func newTopicPurgeCmd(f *connect.Flags) *cobra.Command {
 		if err := cmdline.ConfirmDestructive(cmd, yes, what); err != nil {
 			return err
 		}
-		if err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { return undelete.Purge(ctx, m, t) }); err != nil {
+		purge := func(ctx context.Context, a *admin.Client) error { return undelete.Purge(ctx, a.Cluster(), t) }
+		if err := f.Call(cmd.Context(), connect.RetryFailover, purge); err != nil {
 			return fmt.Errorf("purge %s: %w", t.Name, err)
 		}
 		return f.Printf(cmd, map[string]any{"topic": t.Name, "id": t.ID, "purged": true}, "purged %s\n", t.Name)

@@ -47,14 +47,16 @@ func fence(cmd *cobra.Command, f *connect.Flags, id string, yes bool) error {
 	name := phrase.Printable(id)
 	err := cmdline.Confirm(cmd, yes, func() (cmdline.Question, error) {
 		// Fencing would create a mistyped id, and report success.
-		t, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (admin.Transaction, error) { return a.Transaction(ctx, id) })
+		t, err := connect.Query(cmd.Context(), f, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (admin.Transaction, error) {
+			return a.Transaction(ctx, id)
+		})
 		effect := fmt.Sprintf("this fences the producer of %s, and aborts its uncommitted records in %s", name, phrase.Count(len(t.Partitions), "partition"))
 		return cmdline.Question{Effects: []string{effect}, Basis: basisOf(t)}, adminerr.Wrap("transactional id "+name, err)
 	})
 	if err != nil {
 		return err
 	}
-	if err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return a.Fence(ctx, id) }); err != nil {
+	if err := f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error { return a.Fence(ctx, id) }); err != nil {
 		return adminerr.Cause(err)
 	}
 	return f.Printf(cmd, map[string]string{"fenced": id}, "fenced %s\n", name)

@@ -130,7 +130,7 @@ func abort(cmd *cobra.Command, f *connect.Flags, p model.Partition, start model.
 
 	// During the prompt, the producer may add the partition to a transaction, and the second check then fails.
 	t, err := cmdline.Ask(cmd, yes, func() (lookup.HangingTransaction, cmdline.Question, error) {
-		t, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (lookup.HangingTransaction, error) {
+		t, err := connect.Query(cmd.Context(), f, connect.RetryConnected, func(ctx context.Context, a *admin.Client) (lookup.HangingTransaction, error) {
 			return lookup.CheckAbort(ctx, a, p, start)
 		})
 		q := cmdline.Question{NeedsYes: t.Doubt != "", Basis: t.Basis()}
@@ -144,7 +144,7 @@ func abort(cmd *cobra.Command, f *connect.Flags, p model.Partition, start model.
 		return err
 	}
 
-	return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+	return f.Call(cmd.Context(), connect.RetryAll, func(ctx context.Context, a *admin.Client) error {
 		return adminerr.Cause(a.AbortHanging(ctx, p, t.ActiveProducer))
 	})
 }

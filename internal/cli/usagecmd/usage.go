@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
@@ -80,7 +79,7 @@ func (f *flags) fetch(cmd *cobra.Command, q usage.Query) (r *usage.Report, err e
 	if q.Since, err = cmdline.ParseSince(f.since); err != nil {
 		return nil, err
 	}
-	r, err = connect.ResultOf(cmd.Context(), f.WithRetries, func(ctx context.Context, a *admin.Client) (*usage.Report, error) {
+	r, err = connect.Query(cmd.Context(), &f.Flags, connect.RetryAll, func(ctx context.Context, a *admin.Client) (*usage.Report, error) {
 		return usagereport.Fetch(ctx, a.Cluster(), q)
 	})
 	if err == nil {
@@ -109,18 +108,12 @@ func (f *flags) showMissing(cmd *cobra.Command, _ []string) error {
 }
 
 // generatedNameWarnings does not fail, because the report is complete without it.
-func (f *flags) generatedNameWarnings(ctx context.Context, r *usage.Report) (warnings []string) {
-	err := f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error {
-		authorizer, err := usagereport.EnforcingAuthorizer(ctx, admin.New(m).Once())
-		if err == nil {
-			warnings = usagereport.GeneratedNameWarnings(r, authorizer)
-		}
-		return err
-	})
+func (f *flags) generatedNameWarnings(ctx context.Context, r *usage.Report) []string {
+	authorizer, err := connect.Query(ctx, &f.Flags, connect.RetryFailover, usagereport.EnforcingAuthorizer)
 	if err != nil {
 		return []string{"cannot check whether generated names have a prefixed ACL: " + phrase.Printable(err.Error())}
 	}
-	return warnings
+	return usagereport.GeneratedNameWarnings(r, authorizer)
 }
 
 func (f *flags) showListeners(cmd *cobra.Command, name []string) error {

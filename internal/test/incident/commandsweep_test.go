@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -77,14 +78,27 @@ func (s commandSite) sweep(state incident, reads []sweptRead) {
 		r.line += " --json"
 		reads = append(reads, r)
 	}
+	fault := faultOf(s.t, state)
 	healthy := s.runAll(reads)
+
+	// Two states have a harsher variant, for which only the terminals are checked. It shares the site, and the results of the scripts.
+	whileStopped := make([]*glance, len(reads))
+	if fault == noQuorum {
+		s.stop(state.faulty...)
+		time.Sleep(settle)
+		whileStopped = s.glanceAtAll(reads, s.frozenFirst())
+	}
 	state.cause(s.site)
 	during := s.runAll(reads)
-	early := s.glanceAtAll(reads)
+	early := s.glanceAtAll(reads, "")
+	if fault == silentNode {
+		s.stop(state.faulty...)
+		whileStopped = s.glanceAtAll(reads, s.frozenFirst())
+	}
 
 	for i, r := range reads {
-		c := readComparison{read: r, fault: faultOf(s.t, state), faulty: state.faulty, brokers: s.Brokers(), healthy: healthy[i], during: during[i]}
-		c.early = early[i]
+		c := readComparison{read: r, fault: fault, faulty: state.faulty, brokers: s.Brokers(), healthy: healthy[i], during: during[i]}
+		c.early, c.whileStopped = early[i], whileStopped[i]
 		if problems := c.problems(); problems != nil {
 			s.t.Errorf("%s:\n  %s\nIt exited with %d, and printed:\n%s%s", r.line, strings.Join(problems, "\n  "), c.during.code, c.during.stdout, c.during.stderr)
 		}

@@ -18,6 +18,8 @@ type readComparison struct {
 	healthy, during outcome
 	// early is what a terminal has shown in time. It is nil for a read with --json.
 	early *glance
+	// whileStopped is the same after [site.stop], with a stopped node as the first bootstrap address. Most states have none.
+	whileStopped *glance
 }
 
 func (c readComparison) problems() []string {
@@ -29,7 +31,8 @@ func (c readComparison) problems() []string {
 	if isIncomplete || c.during.code != c.healthy.code {
 		problems = append(problems, c.checkCauseIsGiven()...)
 	}
-	return slices.Concat(problems, c.checkScriptWait(), c.checkTerminal(), c.checkBlame(), c.checkRepetitions(), c.checkHiddenNames(), c.checkStatements())
+	problems = slices.Concat(problems, c.checkTerminal("a terminal", c.early), c.checkTerminal("a terminal beside a stopped node", c.whileStopped))
+	return slices.Concat(problems, c.checkScriptWait(), c.checkBlame(), c.checkRepetitions(), c.checkHiddenNames(), c.checkStatements())
 }
 
 var (

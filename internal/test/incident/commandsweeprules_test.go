@@ -85,9 +85,8 @@ const (
 	// mustSay and mustNotSay apply to standard output followed by standard error, in which a run of spaces counts as one.
 	mustSay
 	mustNotSay
-	// mayFailEarly is for a read whose answer is the outage itself, and mayShowLate for one that has no interim result. They have no pattern.
+	// mayFailEarly is for a read whose answer is the outage itself. It has no pattern.
 	mayFailEarly
-	mayShowLate
 )
 
 // patterns returns those of the rules of one kind that apply in a state.

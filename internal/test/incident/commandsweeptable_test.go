@@ -16,9 +16,8 @@ func schemaReads() []sweptRead {
 		readOf("schema check --type avro parcels-value {schema}"),
 		readOf("schema get parcels-value"),
 		readOf("schema list"),
-		// An export leaves out the schemas if they may be out of date. It waits until the registry says so, which may only be loading.
-		readOf("export", exportSaysItIsIncomplete(), readRule{kind: mayShowLate, in: noQuorum},
-			readRule{mayLack, noQuorum, `schema|version|compatibility|parcels-value|/text/type`}),
+		// An export leaves out the schemas if they may be out of date.
+		readOf("export", exportSaysItIsIncomplete(), readRule{mayLack, noQuorum, `schema|version|compatibility|parcels-value|/text/type`}),
 	}
 }
 
@@ -204,7 +203,7 @@ func changePreviews() []sweptRead {
 		readOf("apply --dry-run --prune au -f {definitions}", append(slices.Clone(deletion), readRule{mayChange, lostNode | oneTeam, `/notes/`})...),
 		readOf("config set topic audit retention.ms=1 --dry-run", deletion...),
 		readOf("config unset topic audit min.insync.replicas --dry-run", failsWithoutController()),
-		readOf("copy audit archive --offset :100 --dry-run", readRule{kind: mayShowLate, in: anyOutage},
+		readOf("copy audit archive --offset :100 --dry-run",
 			readRule{mayLack, anyOutage, everything}, readRule{mayChange, anyOutage, `^/text/would copy at least [12]00 records`}),
 		readOf("produce orders --file {definitions} --dry-run"),
 		readOf("topic produce audit --file {definitions} --dry-run"),

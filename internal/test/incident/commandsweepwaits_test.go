@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/cli"
+	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
 )
 
 const (
@@ -25,13 +26,22 @@ type glance struct {
 	hasEnded       bool
 }
 
-// glanceAtAll runs the reads concurrently, each on a terminal of its own. It leaves out those with --json, which are scripts.
-func (s commandSite) glanceAtAll(reads []sweptRead) []*glance {
+// stop makes nodes silent for everyone, as SIGSTOP does, and returns before they are fenced. Unlike after [site.silence], a broker that
+// asks its peers on behalf of a command then waits for them too.
+func (s *site) stop(nodes ...int) {
+	for _, node := range nodes {
+		must(s.t, s.Isolate(node, faultcluster.Clients|faultcluster.Peers))
+	}
+}
+
+// glanceAtAll runs the reads concurrently with further flags, each on a terminal of its own. It leaves out those with --json, which are
+// scripts.
+func (s commandSite) glanceAtAll(reads []sweptRead, flags string) []*glance {
 	glances := make([]*glance, len(reads))
 	var running sync.WaitGroup
 	for i, r := range reads {
 		if !strings.HasSuffix(r.line, " --json") {
-			running.Go(func() { glances[i] = s.glanceAt(s.names.Replace(r.line)) })
+			running.Go(func() { glances[i] = s.glanceAt(s.names.Replace(r.line) + flags) })
 		}
 	}
 	running.Wait()
@@ -54,15 +64,15 @@ func (s *site) glanceAt(command string) *glance {
 }
 
 // checkTerminal requires a command that is still running to show what it knows, and to say what it is waiting for.
-func (c readComparison) checkTerminal() (problems []string) {
-	if c.early == nil || c.early.hasEnded {
+func (c readComparison) checkTerminal(name string, g *glance) (problems []string) {
+	if g == nil || g.hasEnded {
 		return nil
 	}
-	if !strings.Contains(c.early.stderr, "waiting for up to") {
-		problems = append(problems, fmt.Sprintf("after %s, a terminal does not say what it is waiting for: %q", promptness, c.early.stderr))
+	if !strings.Contains(g.stderr, "waiting for up to") {
+		problems = append(problems, fmt.Sprintf("after %s, %s does not say what it is waiting for: %q", promptness, name, g.stderr))
 	}
-	if c.early.stdout == "" && c.during.stdout != "" && !c.read.has(mayShowLate, c.fault) {
-		problems = append(problems, fmt.Sprintf("after %s, a terminal shows nothing of the result", promptness))
+	if g.stdout == "" && c.during.stdout != "" {
+		problems = append(problems, fmt.Sprintf("after %s, %s shows nothing of the result", promptness, name))
 	}
 	return problems
 }

@@ -96,16 +96,15 @@ func (r *request) explain(err error) error {
 // diagnosisTimeout begins when the request's time may be up. Together they stay below the HTTP server's write timeout.
 const diagnosisTimeout = 9 * time.Second
 
-// findLostVoters adds the nodes that do not respond, if the gaps suggest that the quorum is lost. The errors for that come from a
-// healthy broker, and do not name the nodes at fault.
+// findLostVoters adds the nodes that do not respond, if the gaps suggest that the quorum is lost.
 func (r *request) findLostVoters(missing *incomplete.List) {
-	err := missing.Err()
-	if !errors.Is(err, wire.NotController) && !errors.Is(err, wire.NotCoordinator) {
+	gaps := missing.Err()
+	if gaps == nil { // A page without gaps may not have needed a client.
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.http.Context(), diagnosisTimeout)
 	defer cancel()
-	missing.Add(nodeState, snapshot.CheckNodes(ctx, snapshot.Prompt(r.reader()), nodeState))
+	missing.Add(nodeState, snapshot.LostVoters(ctx, snapshot.Prompt(r.reader()), nodeState, gaps))
 }
 
 // nodeState is what a page lacks if a node does not respond to a probe.

@@ -49,7 +49,7 @@ type request struct {
 
 func (c *Console) handler(serve func(*request) error) gateway.Handler {
 	return func(w http.ResponseWriter, q *http.Request, caller *gateway.Caller) error {
-		connected, cancel := context.WithCancel(lifetimeOf(q))
+		connected, cancel := context.WithCancel(snapshot.ShareSilences(lifetimeOf(q)))
 		defer cancel()
 		defer context.AfterFunc(c.stopping, cancel)()
 		ctx, cancel := context.WithTimeout(connected, requestTimeout)

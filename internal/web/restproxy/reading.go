@@ -13,7 +13,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 const (
@@ -103,13 +102,14 @@ func survey[T any](q *request, read func(*request) (T, error)) (T, error) {
 	defer m.Close()
 	q.survey = &surveyClient{m, snapshot.Prompt(admin.New(m))}
 	result, err := read(q)
+	if incomplete.IsPartial(err) {
+		return result, err
+	}
 
-	// A node without a quorum sends its clients away, and a read that needs no other node has not met those at fault.
-	mayLackQuorum := errors.Is(err, wire.NotCoordinator) || errors.Is(err, wire.NotController)
-	if mayLackQuorum && !incomplete.IsPartial(err) {
+	if lost := snapshot.LostVoters(q.ctx, q.admin(), "", err); lost != nil {
 		var causes incomplete.List
 		causes.Add("", err)
-		causes.Add("", snapshot.CheckNodes(q.ctx, q.admin(), ""))
+		causes.Add("", lost)
 		err = incomplete.Because(causes.Err())
 	}
 	return result, err

@@ -86,16 +86,20 @@ func readController(ctx context.Context, b cluster.Broker, advertised model.Node
 	return c, err
 }
 
+// leastControllerLimit is ample for a controller that is active.
+const leastControllerLimit = 750 * time.Millisecond
+
 // controllerLimit counts the wait for a silent broker towards that for the controller, because a failover has gone on meanwhile.
 func controllerLimit(b cluster.Broker) time.Duration {
 	c, isPrompt := b.(*promptCluster)
-	switch {
-	case !isPrompt:
+	if !isPrompt {
 		return ControllerLimit
-	case c.silences.hasAny():
-		return min(ControllerLimit-ResponseLimit, c.limits.Response)
 	}
-	return min(ControllerLimit, c.limits.Response)
+	limit := min(ControllerLimit, c.limits.Response)
+	if c.silences.hasAny() {
+		return min(limit, max(limit-ResponseLimit, leastControllerLimit))
+	}
+	return limit
 }
 
 func findController(ctx context.Context, b cluster.Broker, advertised model.NodeID, parts QuorumParts) (Controller, error) {
@@ -119,6 +123,26 @@ func ActiveController(ctx context.Context, b cluster.Broker, advertised model.No
 		return model.NoNode, wire.NotController
 	}
 	return c.ID, err
+}
+
+// CheckController returns wire.NotController if a broker responds, but cannot name the active controller.
+func CheckController(ctx context.Context, a *admin.Client) error {
+	meta, err := MapOf(a.Cluster()).Metadata(ctx, []string{}, false)
+	if err != nil {
+		return err
+	}
+	_, err = ActiveController(ctx, a.Cluster(), model.NodeID(meta.ControllerID))
+	return err
+}
+
+// AwaitReassignments returns the reassignments in progress. Only the active controller knows them, so if they do not arrive in time,
+// the error is wire.NotController, whichever broker has waited for it.
+func AwaitReassignments(ctx context.Context, a *admin.Client) (map[model.Partition]admin.Reassignment, error) {
+	moving, err := a.Reassignments(ctx)
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, wire.RequestTimedOut) {
+		return nil, wire.NotController
+	}
+	return moving, err
 }
 
 func listReassignments(ctx context.Context, b cluster.Broker) (map[model.Partition]admin.Reassignment, error) {

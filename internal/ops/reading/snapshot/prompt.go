@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/silence"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -78,7 +79,7 @@ type watchedBroker struct {
 var errResponded = errors.New("the broker has responded")
 
 func (w watchedBroker) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
-	silence := w.cluster.silences.of(w.broker)
+	silence := w.cluster.silences.of(ctx, w.broker, w.cluster.limits.Silence)
 	if silence.Err() != nil {
 		return nil, context.Cause(silence)
 	}
@@ -91,7 +92,7 @@ func (w watchedBroker) Do(ctx context.Context, req wire.Request) (wire.Response,
 	var probing sync.WaitGroup
 	probing.Go(func() {
 		if w.isSilent(asking) {
-			silence.declare(noResponseWithin(w.cluster.limits.Silence))
+			silence.declare(w.cluster.limits.Silence)
 		}
 	})
 	resp, err := w.broker.Do(expiring{asking}, req)
@@ -138,41 +139,4 @@ func (e expiring) Err() error {
 		return context.DeadlineExceeded
 	}
 	return e.Context.Err()
-}
-
-// silences holds what one read knows about its brokers.
-type silences struct {
-	mu       sync.Mutex
-	byBroker map[cluster.Broker]silence
-}
-
-// silence is a context that ends when a broker is found to be silent.
-type silence struct {
-	context.Context
-	declare context.CancelCauseFunc
-}
-
-func (all *silences) of(b cluster.Broker) silence {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if all.byBroker == nil {
-		all.byBroker = map[cluster.Broker]silence{}
-	}
-	s, isKnown := all.byBroker[b]
-	if !isKnown {
-		s.Context, s.declare = context.WithCancelCause(context.Background())
-		all.byBroker[b] = s
-	}
-	return s
-}
-
-func (all *silences) hasAny() bool {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	for _, s := range all.byBroker {
-		if s.Err() != nil {
-			return true
-		}
-	}
-	return false
 }

@@ -27,6 +27,8 @@ type slowConn struct{ *slowCluster }
 
 func (*slowConn) Close() error { return nil }
 
+func (*slowConn) Address() string { return "one:9092" }
+
 func (c *slowConn) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
 	takes := c.requestTakes
 	switch req.Key() {
@@ -75,4 +77,26 @@ func TestOnlyASilentBrokerIsGivenUp(t *testing.T) {
 	f("slow", time.Millisecond, 6*time.Second, 12*time.Second, 2)
 	f("hanging request", time.Millisecond, never, 16*time.Second, 2)
 	f("accepts no connection", never, 2500*time.Millisecond, 5*time.Second, 2)
+}
+
+func TestClientsOfOneRunWaitOnceForASilentBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &slowCluster{probeTakes: time.Hour, requestTakes: time.Hour}
+		ctx := snapshot.ShareSilences(t.Context())
+		f := func(client string, limit, wantTime time.Duration) {
+			a := admin.New(cluster.New([]string{"one:9092"}, func(string) cluster.Conn { return &slowConn{c} }))
+			began := time.Now()
+			_, err := snapshot.Within(limit).Prompt(a).LogDirs(ctx, 1)
+			if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != wantTime {
+				t.Errorf("%s: the error is %v after %s, want a timeout after %s", client, err, time.Since(began), wantTime)
+			}
+		}
+
+		go f("the first client", 3*time.Second, 3*time.Second)
+		time.Sleep(2 * time.Second)
+		f("a concurrent client", 3*time.Second, time.Second)
+		f("the next client", 3*time.Second, 0)
+		f("a more patient client", 6*time.Second, 6*time.Second)
+		f("a much later client", 3*time.Second, 3*time.Second)
+	})
 }

@@ -1,0 +1,48 @@
+package incident_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
+)
+
+// The sweep asks only for the settings of all brokers, of which some are always known.
+func TestScriptWaitsUntilItsTimeoutForTheSettingsOfASilentBroker(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		s.silence()
+		s.run("config describe broker 3").wantCode(1).wantOnlyCause(node3IsSilent).wantDuration(defaultTimeout, defaultTimeout+time.Second)
+	})
+}
+
+// The sweep lets the notes change, because they depend on the time.
+func TestTopicNotesSayThatTheyLackASilentLeader(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		s.silence()
+		for _, timeout := range []string{"2s", "30s"} {
+			s.run("topic describe orders --json --timeout "+timeout).wantCode(0).wantInOutput(`"unchecked"`, "The notes lack 1 partition,")
+		}
+	})
+}
+
+// The sweep ignores the advice on addresses.
+func TestStatusDoesNotBlameTheAddressOfADeadNode(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		s.loseQuorum()
+		s.run("cluster status").wantCode(0).wantInOutput("node 3 did not say").wantNotInErrors("advertised.listeners")
+		s.run("cluster health --without 1").wantCode(1).wantInErrors(node3IsSilent).wantNotInErrors("advertised.listeners")
+	})
+}
+
+// In the sweep, no partition needs an election while a node is silent.
+func TestElectionPreviewDoesNotWaitForASilentReplica(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		s.kill()
+		must(t, s.Isolate(2, faultcluster.Clients))
+		shown := s.glanceAt("partition elect --dry-run")
+		if !shown.hasEnded || !strings.Contains(shown.stdout, "node 2: unavailable") {
+			t.Errorf("after %s, a terminal shows %+v", promptness, shown)
+		}
+	})
+}
