@@ -28,7 +28,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
-	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
+	"github.com/barnabas-log/barnabas/internal/silence"
 )
 
 // Flags are the flags of every command that connects to a cluster.
@@ -116,7 +116,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	cmd.PersistentPreRunE = func(running *cobra.Command, _ []string) error {
 		f.notes = running.ErrOrStderr()
 		f.dial = DialerOf(running.Context())
-		running.SetContext(snapshot.ShareSilences(running.Context()))
+		running.SetContext(silence.Share(running.Context()))
 		return f.check()
 	}
 }

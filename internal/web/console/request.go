@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/silence"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
@@ -49,7 +50,7 @@ type request struct {
 
 func (c *Console) handler(serve func(*request) error) gateway.Handler {
 	return func(w http.ResponseWriter, q *http.Request, caller *gateway.Caller) error {
-		connected, cancel := context.WithCancel(snapshot.ShareSilences(lifetimeOf(q)))
+		connected, cancel := context.WithCancel(silence.Share(lifetimeOf(q)))
 		defer cancel()
 		defer context.AfterFunc(c.stopping, cancel)()
 		ctx, cancel := context.WithTimeout(connected, requestTimeout)

@@ -95,8 +95,8 @@ func controllerLimit(b cluster.Broker) time.Duration {
 	if !isPrompt {
 		return ControllerLimit
 	}
-	limit := min(ControllerLimit, c.limits.Response)
-	if c.silences.hasAny() {
+	limit := min(ControllerLimit, c.watcher.Limits().Response)
+	if c.watcher.HasFoundAny() {
 		return min(limit, max(limit-ResponseLimit, leastControllerLimit))
 	}
 	return limit

@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/silence"
 )
 
 // These limits let a terminal or a page show what is known within five seconds.
@@ -18,12 +19,7 @@ const (
 )
 
 // Limits are the waits of a client from [Limits.Prompt].
-type Limits struct {
-	// Silence is the wait for a broker that responds to nothing. It is not asked again, so it costs a read this time once.
-	Silence time.Duration
-	// Response is the wait for any one response. A broker that is not silent may be waiting for the controller, or for a disk.
-	Response time.Duration
-}
+type Limits silence.Limits
 
 // Within returns limits that make no difference between a silent broker and a slow one.
 func Within(limit time.Duration) Limits { return Limits{Silence: limit, Response: limit} }
@@ -49,10 +45,9 @@ func (l Limits) Prompt(a *admin.Client) *admin.Client {
 func (l Limits) apply(c admin.Cluster) admin.Cluster {
 	switch c := c.(type) {
 	case *promptCluster:
-		shorter := Limits{Silence: min(l.Silence, c.limits.Silence), Response: min(l.Response, c.limits.Response)}
-		return &promptCluster{Map: c.Map, limits: shorter, silences: c.silences}
+		return &promptCluster{Map: c.Map, watcher: c.watcher.Within(silence.Limits(l))}
 	case *cluster.Map:
-		return &promptCluster{Map: c, limits: l, silences: new(silences)}
+		return &promptCluster{Map: c, watcher: silence.NewWatcher(silence.Limits(l))}
 	}
 	return c
 }

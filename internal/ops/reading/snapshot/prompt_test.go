@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
+	"github.com/barnabas-log/barnabas/internal/silence"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -82,7 +83,7 @@ func TestOnlyASilentBrokerIsGivenUp(t *testing.T) {
 func TestClientsOfOneRunWaitOnceForASilentBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &slowCluster{probeTakes: time.Hour, requestTakes: time.Hour}
-		ctx := snapshot.ShareSilences(t.Context())
+		ctx := silence.Share(t.Context())
 		f := func(client string, limit, wantTime time.Duration) {
 			a := admin.New(cluster.New([]string{"one:9092"}, func(string) cluster.Conn { return &slowConn{c} }))
 			began := time.Now()

@@ -1,17 +1,15 @@
-package snapshot
+package silence
 
 import (
 	"context"
 	"errors"
 	"sync"
 	"time"
-
-	"github.com/barnabas-log/barnabas/cluster"
 )
 
-// ShareSilences returns the context for one run of a command, or for one page. All prompt clients that are used with it learn from each
-// other which brokers are silent, even if they have their own connections. So the steps of a command wait for such a broker once.
-func ShareSilences(ctx context.Context) context.Context {
+// Share returns the context for one run of a command, or for one page. All watchers that are used with it learn from each
+// other which brokers are silent, even if their clients have their own connections. So the steps of a command wait for such a broker once.
+func Share(ctx context.Context) context.Context {
 	return context.WithValue(ctx, sharedSilencesKey{}, &sharedSilences{byKey: map[silenceKey]*silence{}})
 }
 
@@ -49,14 +47,14 @@ func (s *silence) isOlderThan(age time.Duration) bool {
 // silences holds what one client knows about its brokers. It forgets nothing, because the client serves only one read.
 type silences struct {
 	mu       sync.Mutex
-	byBroker map[cluster.Broker]*silence
+	byBroker map[Broker]*silence
 }
 
-func (all *silences) of(ctx context.Context, b cluster.Broker, limit time.Duration) *silence {
+func (all *silences) of(ctx context.Context, b Broker, limit time.Duration) *silence {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byBroker == nil {
-		all.byBroker = map[cluster.Broker]*silence{}
+		all.byBroker = map[Broker]*silence{}
 	}
 	if all.byBroker[b] == nil {
 		all.byBroker[b] = sharedSilenceOf(ctx, b, limit)
@@ -75,7 +73,7 @@ func (all *silences) hasAny() bool {
 	return false
 }
 
-// sharedSilences holds what the clients of [ShareSilences] know together.
+// sharedSilences holds what the clients of [Share] know together.
 type sharedSilences struct {
 	mu    sync.Mutex
 	byKey map[silenceKey]*silence
@@ -89,7 +87,7 @@ type silenceKey struct {
 
 // sharedSilenceOf returns the silence that the context has for a broker, or else a new one. A finding is passed on for as long as it took
 // to make. A later client asks again, so that a command that waits or polls sees the broker return.
-func sharedSilenceOf(ctx context.Context, b cluster.Broker, limit time.Duration) *silence {
+func sharedSilenceOf(ctx context.Context, b Broker, limit time.Duration) *silence {
 	shared, isShared := ctx.Value(sharedSilencesKey{}).(*sharedSilences)
 	connection, hasAddress := b.(interface{ Address() string })
 	if !isShared || !hasAddress {
