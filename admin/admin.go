@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/silence"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -34,7 +35,7 @@ type Client struct {
 	awaitsFailover bool
 	isStrict       bool
 	isUnchecked    bool
-	prompt         *promptness // Nil unless the client is from Prompt.
+	prompt         *silence.Watcher // Nil unless the client is from Prompt.
 }
 
 // New returns a client. It does not need to be closed.

@@ -114,7 +114,7 @@ func send[R wire.Response](ctx context.Context, c *Client, find func(context.Con
 	case err != nil:
 		return none, err
 	case c.prompt != nil:
-		return cluster.Request[R](attempt, promptBroker{c.prompt, b, c.nodeOf(b)}, req)
+		return cluster.Request[R](attempt, promptBroker{c, b}, req)
 	case c.once:
 		return cluster.Request[R](attempt, b, req)
 	}

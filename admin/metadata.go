@@ -36,10 +36,8 @@ func (c *Client) Metadata(ctx context.Context, topics ...string) (Metadata, erro
 	if err != nil {
 		return Metadata{}, err
 	}
-	m := Metadata{ClusterID: stringOrEmpty(resp.ClusterID), Controller: model.NodeID(resp.ControllerID)}
-	for _, b := range resp.Brokers {
-		m.Nodes = append(m.Nodes, nodeAt(b.NodeID, b.Host, b.Port, b.Rack))
-	}
+	o := overviewOf(resp)
+	m := Metadata{ClusterID: o.ClusterID, Controller: o.Controller, Nodes: o.Nodes}
 	slices.SortFunc(m.Nodes, func(a, b cluster.Node) int { return cmp.Compare(a.ID, b.ID) })
 	m.Topics, err = topicsOf(resp)
 	return m, err

@@ -2,11 +2,10 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/internal/lib/syncmap"
+	"github.com/barnabas-log/barnabas/internal/silence"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -31,7 +30,7 @@ func (c *Client) OnceExceptFailover() *Client {
 // each page or poll, and only for reads.
 func (c *Client) Prompt(limit time.Duration) *Client {
 	prompt := c.Once()
-	prompt.prompt = &promptness{limit: limit}
+	prompt.prompt = new(silence.NewWatcher(silence.Limits{Silence: limit, Response: limit}))
 	return prompt
 }
 
@@ -52,39 +51,16 @@ func (c *Client) Unchecked() *Client {
 	return &unchecked
 }
 
-// promptness is the state of a client from [Client.Prompt].
-type promptness struct {
-	limit  time.Duration
-	silent syncmap.Map // The error of each node that has not responded.
-}
-
-// promptBroker applies a promptness to one broker.
+// promptBroker applies the limit of [Client.Prompt] to one broker.
 type promptBroker struct {
-	*promptness
+	client *Client
 	broker cluster.Broker
-	node   model.NodeID // It is model.NoNode if any broker may respond.
 }
 
 func (p promptBroker) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
-	b, node := p.broker, p.node
-	if err, isSilent := p.silent.Load(node); isSilent {
-		return nil, err.(error)
+	opener, canOpen := p.client.c.(cluster.Opener)
+	if isAnyBroker := p.client.nodeOf(p.broker) == model.NoNode; isAnyBroker || !canOpen {
+		return p.client.prompt.Limit(ctx, p.broker, req)
 	}
-	tooLate := fmt.Errorf("no response within %s: %w", p.limit, context.DeadlineExceeded)
-
-	// Only a probe shows that the broker is silent. A request may also wait for the controller, or for a disk.
-	if node != model.NoNode {
-		probing, cancel := context.WithTimeoutCause(ctx, p.limit, tooLate)
-		defer cancel()
-		if err := probe(probing, b); err != nil {
-			if probing.Err() != nil && ctx.Err() == nil {
-				p.silent.Store(node, err)
-			}
-			return nil, err
-		}
-	}
-
-	asking, cancel := context.WithTimeoutCause(ctx, p.limit, tooLate)
-	defer cancel()
-	return b.Do(asking, req)
+	return p.client.prompt.Watch(ctx, p.broker, func() (silence.Conn, error) { return opener.Open(p.broker) }, req)
 }

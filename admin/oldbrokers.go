@@ -27,11 +27,15 @@ func (c *Client) overviewFromMetadata(ctx context.Context) (Overview, error) {
 	if err != nil {
 		return Overview{}, err
 	}
+	return overviewOf(resp), nil
+}
+
+func overviewOf(resp *wire.MetadataResponse) Overview {
 	o := Overview{ClusterID: stringOrEmpty(resp.ClusterID), Controller: model.NodeID(resp.ControllerID)}
 	for _, b := range resp.Brokers {
 		o.Nodes = append(o.Nodes, nodeAt(b.NodeID, b.Host, b.Port, b.Rack))
 	}
-	return o, nil
+	return o
 }
 
 // fillInDefaults fills in default partition counts and replication factors from the controller's configuration. Brokers
