@@ -3,7 +3,6 @@ package kafkatools
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -57,25 +56,16 @@ func runQuorum(ctx context.Context, c *call) error {
 }
 
 func describeQuorum(ctx context.Context, a *admin.Client) (quorum, error) {
-	request := wire.NewDescribeQuorumRequest()
-	t := wire.Extend(&request.Topics)
-	t.TopicName = "__cluster_metadata"
-	wire.Extend(&t.Partitions)
-	response, err := cluster.Request[*wire.DescribeQuorumResponse](ctx, a.Cluster(), request)
-	switch {
-	case err != nil:
+	described, err := snapshot.DescribeQuorum(ctx, a.Cluster(), snapshot.QuorumParts{})
+	if err != nil {
 		return quorum{}, err
-	case response.ErrorCode != 0:
-		return quorum{}, wire.ErrorCode(response.ErrorCode)
-	case len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1:
-		return quorum{}, errors.New("the response does not describe the metadata log")
 	}
-	p := &response.Topics[0].Partitions[0]
+	p := described.Log()
 	i := slices.IndexFunc(p.CurrentVoters, func(v replicaState) bool { return v.ReplicaID == p.LeaderID })
-	if p.ErrorCode != 0 || i < 0 {
-		return quorum{}, cmp.Or(wire.ErrorCode(p.ErrorCode), wire.LeaderNotAvailable)
+	if i < 0 {
+		return quorum{}, wire.LeaderNotAvailable
 	}
-	return quorum{p, response.Nodes, p.CurrentVoters[i]}, nil
+	return quorum{p, described.Nodes, p.CurrentVoters[i]}, nil
 }
 
 func (q quorum) printStatus(out io.Writer, clusterID string) {

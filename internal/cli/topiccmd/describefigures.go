@@ -44,12 +44,7 @@ func readMarkers(ctx context.Context, a *admin.Client, partitions []model.Partit
 }
 
 func figuresOf(t cluster.Topic, settings []dynconfig.Setting, logs topicstats.Logs, sizes topicstats.Sizes) topicFigures {
-	values := map[string]string{}
-	for _, s := range settings {
-		if s.Value != nil {
-			values[s.Key] = *s.Value
-		}
-	}
+	values := dynconfig.Values(settings)
 	stats := topicstats.Stats{Retention: topicstats.RetentionOf(values)}
 	stats.CountRecords(t, logs)
 	stats.AddSizes(t, sizes)
