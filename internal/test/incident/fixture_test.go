@@ -2,18 +2,17 @@ package incident_test
 
 import (
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/process"
 	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
 	"github.com/barnabas-log/barnabas/internal/test/onecore"
+	"github.com/barnabas-log/barnabas/internal/test/testnode"
 	"github.com/barnabas-log/barnabas/internal/web/nodeconsole"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
@@ -64,15 +63,7 @@ func onSiteWithLogin(t *testing.T, login []barnabas.DialOption, test func(*testi
 
 // startCluster starts empty nodes on a private network, in the virtual time of the caller.
 func startCluster(t *testing.T, nodes int, settings ...string) *faultcluster.Cluster {
-	c, err := faultcluster.Start(t.Context(), faultcluster.Options{
-		Nodes: nodes, Private: true, Log: slog.New(slog.DiscardHandler), Settings: settings, NewFrontend: nodeconsole.NewFrontend,
-	})
-	must(t, err)
-	t.Cleanup(func() {
-		c.Close()
-		time.Sleep(time.Minute) // Virtual time stops once the test has ended, so crashed brokers must end first.
-	})
-	return c
+	return testnode.StartFaultCluster(t, faultcluster.Options{Nodes: nodes, Private: true, Settings: settings, NewFrontend: nodeconsole.NewFrontend})
 }
 
 func must(t *testing.T, err error) {
