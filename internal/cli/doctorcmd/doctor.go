@@ -2,11 +2,8 @@
 package doctorcmd
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/doctor"
+	"github.com/barnabas-log/barnabas/internal/security/exposure"
 )
 
 type doctorFlags struct {
@@ -70,11 +68,20 @@ func (f *doctorFlags) run(cmd *cobra.Command) error {
 	defer m.Close()
 	status := output.StatusLine(cmd.ErrOrStderr())
 	connectWorker, _ := f.OpenConnectWorker() // The checks do without it, and the connect command reports what is wrong.
-	findings, nodes := doctor.Run(cmd.Context(), admin.New(m), doctor.Options{
+	out := cmd.OutOrStdout()
+	o := doctor.Options{
 		Brokers: f.Brokers, BrokersGiven: f.BrokersGiven,
-		Conn: f.Conn, Timeout: f.Timeout, DataDirs: f.dataDirs, Progress: status, IsInteractive: f.IsInteractive(cmd.OutOrStdout()),
+		Conn: f.Conn, Timeout: f.Timeout, DataDirs: f.dataDirs, Progress: status, IsInteractive: f.IsInteractive(out),
 		RemoteStorageURL: f.remoteStorageURL, OpenRemoteStorage: f.bucket.OpenWithoutRetries, ConnectWorker: connectWorker,
-	})
+	}
+	text := &report{isColored: output.UsesColor(out)}
+	if o.IsInteractive {
+		o.OnClusterChecked = func(findings doctor.Results, nodes []exposure.Node) {
+			status("")
+			_ = text.print(out, findings, nodes) // The rest of the report finds a broken output.
+		}
+	}
+	findings, nodes := doctor.Run(cmd.Context(), admin.New(m), o)
 	status("")
 	changes := 0
 	for _, x := range findings {
@@ -82,40 +89,11 @@ func (f *doctorFlags) run(cmd *cobra.Command) error {
 			changes++
 		}
 	}
-	out := cmd.OutOrStdout()
 	err := f.Print(out, map[string]any{"findings": findings, "mustChange": changes, "nodes": nodes}, func(w io.Writer) error {
-		return errors.Join(printPorts(w, nodes), printRoutes(w, nodes), findingsPrinter(findings, output.UsesColor(out))(w))
+		return text.print(w, findings, nodes)
 	})
 	if err == nil && changes > 0 {
 		err = fmt.Errorf("%s to fix", phrase.Count(changes, "problem"))
 	}
 	return err
 }
-
-// findingsPrinter prints each finding on a line, with its advice below. On a narrow terminal the result goes below the name of
-// the check.
-func findingsPrinter(findings doctor.Results, coloured bool) func(io.Writer) error {
-	word := map[string]string{"ok": "ok    ", "note": "note  ", "change": "CHANGE"}
-	if coloured {
-		word = map[string]string{"ok": "\x1b[32mok\x1b[0m    ", "note": "\x1b[33mnote\x1b[0m  ", "change": "\x1b[31mCHANGE\x1b[0m"}
-	}
-	return func(out io.Writer) error {
-		longest, width := 0, output.TextWidth(out)
-		for _, x := range findings {
-			longest = max(longest, utf8.RuneCountInString(x.Title()))
-		}
-		below := strings.Repeat(" ", len("CHANGE  "))
-		between, indent := "  ", below+strings.Repeat(" ", longest+2)
-		if width > 0 && len(indent)+minFindingWidth > width {
-			between, indent, longest = "\n"+below, below, 0
-		}
-		for _, x := range findings {
-			fmt.Fprintf(out, "%s  %-*s%s%s\n", word[x.Label()], longest, x.Title(), between, output.Wrap(x.Evidence, indent, width))
-			output.PrintRemedy(out, indent, x.Advice(), x.Command, x.Runbook)
-		}
-		return nil
-	}
-}
-
-// minFindingWidth is the minimum width for a result printed beside the name of its check. The longest runbook fits.
-const minFindingWidth = 80

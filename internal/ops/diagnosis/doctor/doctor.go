@@ -34,6 +34,8 @@ type Options struct {
 	ConnectWorker *worker.Client
 	// Progress, if not nil, receives a description of each step.
 	Progress func(step string)
+	// OnClusterChecked, if not nil, receives the first findings and the ports before the checks of the machine, which take seconds.
+	OnClusterChecked func(Results, []exposure.Node)
 }
 
 // Run checks this machine and the cluster, and returns the findings in the order of the checks, and the nodes' ports.
@@ -44,6 +46,9 @@ func Run(ctx context.Context, a *admin.Client, o Options) (Results, []exposure.N
 	d, clock := &doctor{Options: o}, startClock()
 	d.Progress("checking the broker")
 	nodes := d.checkBroker(ctx, d.limits().Prompt(a))
+	if d.OnClusterChecked != nil {
+		d.OnClusterChecked(d.findings.shown(), d.ports)
+	}
 	local := localNodes(nodes)
 	d.checkBucket(ctx, nodes, local)
 	d.Progress("checking the machine")
