@@ -1,6 +1,7 @@
 package incident_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,20 @@ func TestElectionPreviewDoesNotWaitForASilentReplica(t *testing.T) {
 		must(t, s.Isolate(2, faultcluster.Clients))
 		shown := s.glanceAt("partition elect --dry-run")
 		if !shown.hasEnded || !strings.Contains(shown.stdout, "node 2: unavailable") {
+			t.Errorf("after %s, a terminal shows %+v", promptness, shown)
+		}
+	})
+}
+
+// In the sweep, the controller never fails over. A new one has no plan for a while.
+func TestStatusIsPromptWhileTheControllerFailsOver(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		quorum, err := s.client.Admin().Quorum(t.Context())
+		must(t, err)
+		stopped := int(quorum.Leader)
+		s.stop(stopped)
+		shown := s.glanceAt("cluster status -b " + s.Brokers()[stopped-1] + "," + s.Brokers()[stopped%3])
+		if !shown.hasEnded || !strings.Contains(shown.stdout, fmt.Sprintf("node %d did not say", stopped)) {
 			t.Errorf("after %s, a terminal shows %+v", promptness, shown)
 		}
 	})

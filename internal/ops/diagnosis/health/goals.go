@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/placement/survey"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
+	"github.com/barnabas-log/barnabas/internal/private/finding"
 	"github.com/barnabas-log/barnabas/internal/private/healthcheck"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -83,6 +84,10 @@ const (
 
 // awaitCurrentPlan keeps a report that is made right after a change from describing the cluster as it was before.
 func (h *Cluster) awaitCurrentPlan(ctx context.Context, b cluster.Broker, s *planner.Status) *planner.Status {
+	// A silent node has already used up the time for a prompt report, and the cluster is about to change again.
+	if slices.ContainsFunc(h.Findings, func(f finding.Finding) bool { return f.Kind == healthcheck.DisksUnchecked }) {
+		return s
+	}
 	ctx, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
 	for int64(s.PlannedOffset) < h.metadataEnd && len(h.Problems) == 0 {

@@ -12,8 +12,9 @@ import (
 const (
 	// ResponseLimit is how long a read that can do without a broker waits for it.
 	ResponseLimit = 3 * time.Second
-	// ControllerLimit is how long a read that can do without the controller waits for it. It outlasts a controller failover.
-	ControllerLimit = 4500 * time.Millisecond
+	// ControllerLimit is how long a read that can do without the controller waits for it. It outlasts a controller failover, and
+	// leaves time for a silent bootstrap address.
+	ControllerLimit = 4200 * time.Millisecond
 	// sizesLimit is how long a broker may take for the sizes of all its replicas.
 	sizesLimit = 5 * time.Second
 )
