@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"crypto/pbkdf2"
 	"crypto/rand"
@@ -51,12 +52,7 @@ func (a *ACL) permission() int8 {
 	return allow
 }
 
-func (a *ACL) host() string {
-	if a.Host == "" {
-		return "*"
-	}
-	return a.Host
-}
+func (a *ACL) host() string { return cmp.Or(a.Host, "*") }
 
 // ACLs lists all ACLs.
 func (c *Client) ACLs(ctx context.Context) ([]ACL, error) {
@@ -69,8 +65,6 @@ func (c *Client) ACLs(ctx context.Context) ([]ACL, error) {
 	if err != nil {
 		return nil, err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "ACLs", resp.ErrorCode, resp.ErrorMessage)
 	var out []ACL
 	for _, r := range resp.Resources {
 		for _, a := range r.Acls {
@@ -80,7 +74,7 @@ func (c *Client) ACLs(ctx context.Context) ([]ACL, error) {
 			})
 		}
 	}
-	return out, failed.orNil()
+	return out, responseError("ACLs", resp.ErrorCode, resp.ErrorMessage)
 }
 
 // maxACLsPerRequest is Kafka's limit for the records of one operation.

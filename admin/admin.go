@@ -98,6 +98,13 @@ func (e *Errors) add(node model.NodeID, of string, code int16, message *string) 
 	}
 }
 
+// responseError returns the [Errors] of a response that has only one error code, or nil.
+func responseError(of string, code int16, message *string) error {
+	var failed Errors
+	failed.add(model.NoNode, of, code, message)
+	return failed.orNil()
+}
+
 // orNil returns nil if there are no failures.
 func (e Errors) orNil() error {
 	if len(e) == 0 {

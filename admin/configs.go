@@ -281,13 +281,11 @@ func (c *Client) Resources(ctx context.Context, kinds ...ResourceKind) ([]Resour
 	if err != nil {
 		return nil, err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "resources", resp.ErrorCode, nil)
 	var out []Resource
 	for _, r := range resp.ConfigResources {
 		out = append(out, Resource{ResourceKind(r.ResourceType), r.ResourceName})
 	}
-	return out, failed.orNil()
+	return out, responseError("resources", resp.ErrorCode, nil)
 }
 
 // forEachNode sends a broker's resources to that broker and the rest to any broker, and merges the errors.

@@ -104,10 +104,7 @@ func consumerGroup(g *wire.ConsumerGroupDescribeResponseDescribedGroup) Group {
 	out := Group{Group: g.GroupID, Type: "Consumer", State: g.GroupState, Epoch: g.GroupEpoch, Strategy: g.AssignorName, Protocol: "consumer"}
 	for i := range g.Members {
 		m := &g.Members[i]
-		x := Member{ID: m.MemberID, Client: m.ClientID, Host: m.ClientHost, Subscribed: m.SubscribedTopicNames}
-		if m.InstanceID != nil {
-			x.Instance = *m.InstanceID
-		}
+		x := Member{ID: m.MemberID, Instance: stringOrEmpty(m.InstanceID), Client: m.ClientID, Host: m.ClientHost, Subscribed: m.SubscribedTopicNames}
 		if m.SubscribedTopicRegex != nil && *m.SubscribedTopicRegex != "" {
 			x.Subscribed = append(x.Subscribed, *m.SubscribedTopicRegex)
 		}
@@ -145,10 +142,7 @@ func classicGroupOf(g *wire.DescribeGroupsResponseDescribedGroup) (Group, error)
 	out := Group{Group: g.GroupID, Type: "Classic", State: g.GroupState, Strategy: g.ProtocolData, Protocol: g.ProtocolType}
 	for i := range g.Members {
 		m := &g.Members[i]
-		x := Member{ID: m.MemberID, Client: m.ClientID, Host: m.ClientHost}
-		if m.GroupInstanceID != nil {
-			x.Instance = *m.GroupInstanceID
-		}
+		x := Member{ID: m.MemberID, Instance: stringOrEmpty(m.GroupInstanceID), Client: m.ClientID, Host: m.ClientHost}
 		if g.ProtocolType == "consumer" {
 			x.Subscribed, x.Assigned = decodeSubscription(m.MemberMetadata), decodeAssignment(m.MemberAssignment)
 		}
@@ -407,11 +401,7 @@ func (c *Client) DeleteOffsets(ctx context.Context, group string, partitions ...
 	defer cancel()
 	req := wire.NewOffsetDeleteRequest()
 	req.GroupID = group
-	of := map[model.Partition]struct{}{}
-	for _, p := range partitions {
-		of[p] = struct{}{}
-	}
-	byTopic(sortedKeys(of), func(topic string, indexes []int32) {
+	byTopic(distinct(partitions), func(topic string, indexes []int32) {
 		t := wire.Extend(&req.Topics)
 		t.Name = topic
 		for _, i := range indexes {
@@ -481,11 +471,7 @@ func (c *Client) Lag(ctx context.Context, group string) (map[model.Partition]int
 	if err := c.addAssigned(ctx, group, next); err != nil {
 		return nil, err
 	}
-	topics := map[string]bool{}
-	for p := range next {
-		topics[p.Topic] = true
-	}
-	names := slices.Sorted(maps.Keys(topics))
+	names := topicNamesOf(sortedKeys(next))
 
 	// One after the other, the first lookup would use up the time for an offline partition.
 	var starts map[model.Partition]model.Offset
@@ -539,4 +525,14 @@ func sortPartitions(parts iter.Seq[model.Partition]) []model.Partition {
 	return slices.SortedFunc(parts, func(a, b model.Partition) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 	})
+}
+
+// distinct returns the partitions in order, and without the duplicates that brokers reject.
+func distinct(parts []model.Partition) []model.Partition {
+	return slices.Compact(sortPartitions(slices.Values(parts)))
+}
+
+func topicNamesOf(parts []model.Partition) (names []string) {
+	byTopic(parts, func(topic string, _ []int32) { names = append(names, topic) })
+	return names
 }

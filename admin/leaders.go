@@ -51,13 +51,11 @@ func sendToLeaders[R wire.Response](ctx context.Context, c *Client, wanted []mod
 
 		wanted, earlier = retry, rejected
 		remedy.Distrust(c.c)
-		select {
-		case <-ctx.Done(): // Another attempt would only hide the real error.
+		if !backoff.Sleep(ctx, backoff.Delay(failures)) { // Another attempt would only hide the real error.
 			for _, p := range retry {
 				failed = append(failed, timedOut(ctx, rejected[p]))
 			}
 			return failed
-		case <-time.After(backoff.Delay(failures)):
 		}
 	}
 }

@@ -118,9 +118,7 @@ func findUnlisted(topic string, reports []coverage) (_ *OfflineError, othersUnli
 			continue
 		}
 		leaderless = append(leaderless, unlisted...)
-		for _, id := range r.offlineNodes {
-			offline.Nodes = append(offline.Nodes, model.NodeID(id))
-		}
+		offline.Nodes = append(offline.Nodes, nodeIDs(r.offlineNodes)...)
 	}
 	slices.Sort(leaderless)
 	for _, index := range slices.Compact(leaderless) {

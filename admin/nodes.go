@@ -35,8 +35,6 @@ func (c *Client) DescribeCluster(ctx context.Context) (Overview, error) {
 	if err != nil {
 		return Overview{}, err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "cluster", resp.ErrorCode, resp.ErrorMessage)
 	o := Overview{ClusterID: resp.ClusterID, Controller: model.NodeID(resp.ControllerID)}
 	for i := range resp.Brokers {
 		b := &resp.Brokers[i]
@@ -47,7 +45,7 @@ func (c *Client) DescribeCluster(ctx context.Context) (Overview, error) {
 			o.Nodes = append(o.Nodes, n)
 		}
 	}
-	return o, failed.orNil()
+	return o, responseError("cluster", resp.ErrorCode, resp.ErrorMessage)
 }
 
 func nodeAt(id int32, host string, port int32, rack *string) cluster.Node {
@@ -189,15 +187,13 @@ func (c *Client) Reassignments(ctx context.Context) (map[model.Partition]Reassig
 	if err != nil {
 		return nil, err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "reassignments", resp.ErrorCode, resp.ErrorMessage)
 	moving := map[model.Partition]Reassignment{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			moving[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] = Reassignment{nodeIDs(p.Replicas), nodeIDs(p.AddingReplicas), nodeIDs(p.RemovingReplicas)}
 		}
 	}
-	return moving, failed.orNil()
+	return moving, responseError("reassignments", resp.ErrorCode, resp.ErrorMessage)
 }
 
 // ElectLeaders runs a preferred leader election for the given partitions, or for all.
@@ -246,9 +242,7 @@ func (c *Client) Unregister(ctx context.Context, id model.NodeID) error {
 	if err != nil {
 		return err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "unregister node "+strconv.Itoa(int(id)), unlessOwnEffect(resp.ErrorCode, wasRepeated, wire.BrokerIDNotRegistered), resp.ErrorMessage)
-	return failed.orNil()
+	return responseError("unregister node "+strconv.Itoa(int(id)), unlessOwnEffect(resp.ErrorCode, wasRepeated, wire.BrokerIDNotRegistered), resp.ErrorMessage)
 }
 
 // UnregisterController removes the registration of a controller that will not return.
@@ -262,9 +256,7 @@ func (c *Client) UnregisterController(ctx context.Context, id model.NodeID) erro
 	if err != nil {
 		return err
 	}
-	var failed Errors
-	failed.add(model.NoNode, of, unlessOwnEffect(resp.ErrorCode, wasRepeated, wire.ControllerIDNotRegistered), resp.ErrorMessage)
-	return failed.orNil()
+	return responseError(of, unlessOwnEffect(resp.ErrorCode, wasRepeated, wire.ControllerIDNotRegistered), resp.ErrorMessage)
 }
 
 // Quorum describes the KRaft metadata quorum.
@@ -351,9 +343,7 @@ func (c *Client) AddVoter(ctx context.Context, id model.NodeID, directory model.
 	if err != nil {
 		return err
 	}
-	var failed Errors
-	failed.add(model.NoNode, of, resp.ErrorCode, resp.ErrorMessage)
-	return failed.orNil()
+	return responseError(of, resp.ErrorCode, resp.ErrorMessage)
 }
 
 // RemoveVoter removes a voter from the quorum.
@@ -367,9 +357,7 @@ func (c *Client) RemoveVoter(ctx context.Context, id model.NodeID, directory mod
 	if err != nil {
 		return err
 	}
-	var failed Errors
-	failed.add(model.NoNode, of, resp.ErrorCode, resp.ErrorMessage)
-	return failed.orNil()
+	return responseError(of, resp.ErrorCode, resp.ErrorMessage)
 }
 
 // Feature is a versioned cluster feature (KIP-584).

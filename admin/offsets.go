@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -29,10 +28,8 @@ type OffsetQuery struct {
 func (c *Client) ListOffsets(ctx context.Context, q OffsetQuery, partitions ...model.Partition) (map[model.Partition]model.Offset, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	partitions = slices.Compact(sortPartitions(slices.Values(partitions))) // Brokers reject duplicates.
-	var topics []string
-	byTopic(partitions, func(topic string, _ []int32) { topics = append(topics, topic) })
-	c.prefetch(ctx, topics)
+	partitions = distinct(partitions)
+	c.prefetch(ctx, topicNamesOf(partitions))
 	return c.listOffsets(ctx, q, partitions)
 }
 

@@ -69,8 +69,6 @@ func (c *Client) describeQuotas(ctx context.Context, parts Entity, alone bool) (
 	if err != nil {
 		return nil, err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "quotas", resp.ErrorCode, resp.ErrorMessage)
 	var out []Quotas
 	for _, x := range resp.Entries {
 		q := Quotas{Entity{}, map[string]float64{}}
@@ -83,7 +81,7 @@ func (c *Client) describeQuotas(ctx context.Context, parts Entity, alone bool) (
 		out = append(out, q)
 	}
 	slices.SortFunc(out, func(a, b Quotas) int { return strings.Compare(a.Entity.String(), b.Entity.String()) })
-	return out, failed.orNil()
+	return out, responseError("quotas", resp.ErrorCode, resp.ErrorMessage)
 }
 
 // SetQuotas sets quotas of an entity. Other quotas stay as they are.

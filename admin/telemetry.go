@@ -27,7 +27,5 @@ func (c *Client) Telemetry(ctx context.Context) (Telemetry, error) {
 	if err != nil {
 		return Telemetry{}, err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "telemetry", resp.ErrorCode, nil)
-	return Telemetry{model.UUID(resp.ClientInstanceID), time.Duration(resp.PushIntervalMs) * time.Millisecond, resp.RequestedMetrics}, failed.orNil()
+	return Telemetry{model.UUID(resp.ClientInstanceID), time.Duration(resp.PushIntervalMs) * time.Millisecond, resp.RequestedMetrics}, responseError("telemetry", resp.ErrorCode, nil)
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -56,12 +55,10 @@ func (c *Client) CreateToken(ctx context.Context, t NewToken) (Token, error) {
 	if err != nil {
 		return Token{}, err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "token", resp.ErrorCode, nil)
 	return Token{
 		resp.TokenID, resp.Hmac, resp.PrincipalType + ":" + resp.PrincipalName, resp.TokenRequesterPrincipalType + ":" + resp.TokenRequesterPrincipalName, t.Renewers,
 		timeFromMillis(resp.IssueTimestampMs), tokenTime(resp.ExpiryTimestampMs), tokenTime(resp.MaxTimestampMs),
-	}, failed.orNil()
+	}, responseError("token", resp.ErrorCode, nil)
 }
 
 // RenewToken renews a token for the given period, or the broker's default if that is 0, and returns the new expiry
@@ -75,9 +72,7 @@ func (c *Client) RenewToken(ctx context.Context, secret []byte, by time.Duration
 	if err != nil {
 		return time.Time{}, err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "token", resp.ErrorCode, nil)
-	return tokenTime(resp.ExpiryTimestampMs), failed.orNil()
+	return tokenTime(resp.ExpiryTimestampMs), responseError("token", resp.ErrorCode, nil)
 }
 
 // ExpireToken makes a token expire after the given period, or immediately if that is 0, and returns the expiry
@@ -91,9 +86,7 @@ func (c *Client) ExpireToken(ctx context.Context, secret []byte, after time.Dura
 	if err != nil {
 		return time.Time{}, err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "token", resp.ErrorCode, nil)
-	return tokenTime(resp.ExpiryTimestampMs), failed.orNil()
+	return tokenTime(resp.ExpiryTimestampMs), responseError("token", resp.ErrorCode, nil)
 }
 
 // Tokens lists the tokens that the client may describe, including their secrets, optionally only for the given
@@ -111,8 +104,6 @@ func (c *Client) Tokens(ctx context.Context, owners ...string) ([]Token, error) 
 	if err != nil {
 		return nil, err
 	}
-	var failed Errors
-	failed.add(model.NoNode, "tokens", resp.ErrorCode, nil)
 	var out []Token
 	for i := range resp.Tokens {
 		t := &resp.Tokens[i]
@@ -125,7 +116,7 @@ func (c *Client) Tokens(ctx context.Context, owners ...string) ([]Token, error) 
 		}
 		out = append(out, x)
 	}
-	return out, failed.orNil()
+	return out, responseError("tokens", resp.ErrorCode, nil)
 }
 
 // principal splits "User:name".

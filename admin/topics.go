@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,13 +60,7 @@ func (c *Client) createTopics(ctx context.Context, topics []NewTopic, check bool
 	req.TimeoutMs, req.ValidateOnly = requestTimeoutMs(ctx), check
 	for _, t := range topics {
 		x := wire.Extend(&req.Topics)
-		x.Name, x.NumPartitions, x.ReplicationFactor = t.Name, t.Partitions, t.Replicas
-		if x.NumPartitions == 0 {
-			x.NumPartitions = -1
-		}
-		if x.ReplicationFactor == 0 {
-			x.ReplicationFactor = -1
-		}
+		x.Name, x.NumPartitions, x.ReplicationFactor = t.Name, cmp.Or(t.Partitions, -1), cmp.Or(t.Replicas, -1)
 		for i, nodes := range t.Placed {
 			x.NumPartitions, x.ReplicationFactor = -1, -1
 			a := wire.Extend(&x.Assignments)

@@ -93,15 +93,13 @@ func (c *Client) Transaction(ctx context.Context, id string) (Transaction, error
 		return Transaction{}, &Error{model.NoNode, of, errors.New("the response does not match the request")}
 	}
 	s := &resp.TransactionStates[0]
-	var failed Errors
-	failed.add(model.NoNode, of, s.ErrorCode, nil)
 	t := Transaction{ID: id, State: s.TransactionState, Producer: model.ProducerID(s.ProducerID), Epoch: s.ProducerEpoch, Began: timeFromMillis(s.TransactionStartTimeMs), Timeout: time.Duration(s.TransactionTimeoutMs) * time.Millisecond}
 	for _, x := range s.Topics {
 		for _, p := range x.Partitions {
 			t.Partitions = append(t.Partitions, model.Partition{Topic: x.Topic, Index: p})
 		}
 	}
-	return t, failed.orNil()
+	return t, responseError(of, s.ErrorCode, nil)
 }
 
 // ActiveProducer is a producer for which a partition has state.
