@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -143,7 +144,7 @@ func resourceNames(ctx context.Context, a *admin.Client, kind string) (names []s
 	switch kind {
 	case "topic":
 		topics, err := a.Topics(ctx)
-		return topicNames(topics), err
+		return lookup.NamesOf(topics), err
 	case "broker":
 		overview, err := a.DescribeCluster(ctx)
 		for _, n := range overview.Nodes {

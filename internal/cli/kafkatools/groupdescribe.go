@@ -109,8 +109,8 @@ func offsetsTable(ctx context.Context, a *admin.Client, g admin.Group) (table, e
 		return table{}, nil
 	}
 
-	partitions := slices.SortedFunc(maps.Keys(owners), comparePartitions)
-	offline := leaderless(ctx, a, slices.Collect(maps.Keys(lookup.IndexesByTopic(partitions))))
+	partitions := slices.SortedFunc(maps.Keys(owners), lookup.ComparePartitions)
+	offline := leaderless(ctx, a, lookup.TopicsOf(partitions))
 	online := slices.DeleteFunc(slices.Clone(partitions), func(p model.Partition) bool { return offline[p] })
 	ends, err := a.ListOffsets(ctx, admin.OffsetQuery{Timestamp: admin.LatestTimestamp}, online...)
 
@@ -122,10 +122,6 @@ func offsetsTable(ctx context.Context, a *admin.Client, g admin.Group) (table, e
 		rows = append(rows, []any{g.Group, p.Topic, p.Index, orDash(offset, hasOffset), orDash(end, hasEnd), lag, m.ID, m.Host, m.Client})
 	}
 	return table{[]int{15, 15, 10, 15, 15, 15, 15, 15, 0}, rows}, err
-}
-
-func comparePartitions(p, q model.Partition) int {
-	return cmp.Or(cmp.Compare(p.Topic, q.Topic), cmp.Compare(p.Index, q.Index))
 }
 
 // leaderless returns the partitions of some topics that have no leader now.

@@ -153,7 +153,7 @@ func (r offsetReset) plan(ctx context.Context, a *admin.Client, name string) ([]
 func checkLeaders(ctx context.Context, a *admin.Client, selection groups.Selection) error {
 	var names []string
 	offline := leaderless(ctx, a, slices.Collect(maps.Keys(selection)))
-	for _, p := range slices.SortedFunc(maps.Keys(offline), comparePartitions) {
+	for _, p := range slices.SortedFunc(maps.Keys(offline), lookup.ComparePartitions) {
 		if indexes := selection[p.Topic]; indexes == nil || slices.Contains(indexes, p.Index) {
 			names = append(names, p.String())
 		}

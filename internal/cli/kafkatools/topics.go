@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -49,7 +50,7 @@ func runTopics(ctx context.Context, c *call) error {
 		case err != nil:
 			return err
 		case action == "list":
-			fmt.Fprintln(c.out, strings.Join(topicNames(topics), "\n"))
+			fmt.Fprintln(c.out, strings.Join(lookup.NamesOf(topics), "\n"))
 			return nil
 		case len(topics) == 0 && c.has("topic") && !c.has("if-exists"):
 			return kafkaError("Topic '" + wanted.Name + "' does not exist as expected")
@@ -58,7 +59,7 @@ func runTopics(ctx context.Context, c *call) error {
 		case action == "describe":
 			return c.describeTopics(ctx, a, topics)
 		case action == "delete":
-			return a.DeleteTopics(ctx, topicNames(topics)...)
+			return a.DeleteTopics(ctx, lookup.NamesOf(topics)...)
 		}
 		for _, t := range topics {
 			err = errors.Join(err, a.AddPartitions(ctx, t.Name, wanted.Partitions))
@@ -122,13 +123,6 @@ func (c *call) matchingTopics(ctx context.Context, a *admin.Client) ([]cluster.T
 	}), err
 }
 
-func topicNames(topics []cluster.Topic) (names []string) {
-	for _, t := range topics {
-		names = append(names, t.Name)
-	}
-	return names
-}
-
 func (c *call) describeTopics(ctx context.Context, a *admin.Client, topics []cluster.Topic) error {
 	var resources []admin.Resource
 	for _, t := range topics {
@@ -138,7 +132,7 @@ func (c *call) describeTopics(ctx context.Context, a *admin.Client, topics []clu
 	if err != nil {
 		return err
 	}
-	eligible, err := a.EligibleLeaders(ctx, topicNames(topics)...)
+	eligible, err := a.EligibleLeaders(ctx, lookup.NamesOf(topics)...)
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/health"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -166,10 +167,8 @@ func (e *election) readPartitions(ctx context.Context, a *admin.Client, names []
 func (e *election) find(topics []cluster.Topic, areNamed bool, waiting map[model.Partition]bool) ([]*electable, error) {
 	found := []*electable{}
 	for _, t := range topics {
-		for _, index := range e.partitions {
-			if areNamed && (index < 0 || int(index) >= len(t.Partitions)) {
-				return nil, fmt.Errorf("topic %s has no partition %d", t.Name, index)
-			}
+		if _, err := lookup.SelectPartitions(t, e.partitions); err != nil && areNamed {
+			return nil, err
 		}
 		for _, p := range t.Partitions {
 			needed := p.Leader != p.Replicas[0]

@@ -23,7 +23,7 @@ type extent struct {
 type extents map[model.Partition]extent
 
 func (e extents) partitions() []model.Partition {
-	return slices.SortedFunc(maps.Keys(e), comparePartitions)
+	return slices.SortedFunc(maps.Keys(e), lookup.ComparePartitions)
 }
 
 // arrivals looks up the extents of partitions in the background, so that a command can read some partitions while it waits for the
@@ -58,7 +58,7 @@ func (f *consumeFlags) lookupLevel() consume.Isolation {
 
 func (d *session) lookUpAt(parts []model.Partition, timestamps []int64, level consume.Isolation, toExtent func([]model.Offset) extent) *arrivals {
 	pending := setOf(parts)
-	parts = slices.SortedFunc(maps.Keys(pending), comparePartitions)
+	parts = slices.SortedFunc(maps.Keys(pending), lookup.ComparePartitions)
 	ctx, cancel := d.flags.WithTimeout(d.ctx)
 	a := &arrivals{pending: pending, batches: make(chan extents, len(parts)), cancel: cancel}
 

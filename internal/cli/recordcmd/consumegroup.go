@@ -1,7 +1,6 @@
 package recordcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -175,7 +174,7 @@ func (g *groupMember) showMatches(records []cluster.Record, limit int) (done []c
 
 // seekToStart finds the start offset of a partition without a committed offset, or leaves that to a later [groupMember.placeArrived].
 func (g *groupMember) seekToStart(p model.Partition) error {
-	if _, existed := slices.BinarySearchFunc(g.parts, p, comparePartitions); !existed { // All its records are newer than the command.
+	if _, existed := slices.BinarySearchFunc(g.parts, p, lookup.ComparePartitions); !existed { // All its records are newer than the command.
 		return unlessReassigned(g.reader.SeekTo(consume.Earliest, p))
 	}
 
@@ -240,10 +239,6 @@ func unlessReassigned(err error) error {
 		return nil
 	}
 	return err
-}
-
-func comparePartitions(a, b model.Partition) int {
-	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }
 
 // withoutPosition returns the assigned partitions that have no position yet. Leaderless ones are omitted, because the

@@ -116,8 +116,9 @@ func (w *transactionWait) hidesCommitted(ctx context.Context, held browse.HeldBa
 
 func (w *transactionWait) outlasted(held browse.HeldBack, ids []string) error {
 	if len(ids) == 0 {
+		topics := lookup.TopicsOf(slices.Collect(maps.Keys(held)))
 		return fmt.Errorf("%v are left out, because a transaction is still open after %v: raise --timeout, stop there with "+
-			"--stop-at-transaction, or look for it with \"barnabas txn list --state Ongoing\" and \"barnabas txn find-hanging %s\"", held, w.flags.Timeout, firstTopic(held))
+			"--stop-at-transaction, or look for it with \"barnabas txn list --state Ongoing\" and \"barnabas txn find-hanging %s\"", held, w.flags.Timeout, topics[0])
 	}
 	return fmt.Errorf("%v are left out, because the transaction of %s is still open after %v: raise --timeout, stop there with "+
 		"--stop-at-transaction, or run: barnabas txn describe %s",
@@ -126,15 +127,6 @@ func (w *transactionWait) outlasted(held browse.HeldBack, ids []string) error {
 
 func (f *consumeFlags) addStopFlag(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.stopsAtTransaction, "stop-at-transaction", false, "end at an open transaction, even if it holds back committed records")
-}
-
-func firstTopic(held browse.HeldBack) (first string) {
-	for p := range held {
-		if first == "" || p.Topic < first {
-			first = p.Topic
-		}
-	}
-	return first
 }
 
 // awaitTransactions is for a command that needs its ends before it reads. It waits until no open transaction begins before them, or

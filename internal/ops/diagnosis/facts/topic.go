@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/notes"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/internal/private/evidence"
 	"github.com/barnabas-log/barnabas/internal/private/finding"
@@ -81,11 +82,7 @@ func (s topicSettings) listLogs(ctx context.Context, a *admin.Client, leader mod
 }
 
 func settingsOf(ctx context.Context, a *admin.Client, topics []cluster.Topic) topicSettings {
-	var names []string
-	for _, t := range topics {
-		names = append(names, t.Name)
-	}
 	keys := append(notes.TopicSettings(), "remote.storage.enable")
-	found, _ := snapshot.TopicSettings(ctx, snapshot.Prompt(a).Cluster(), names, func(string) []string { return keys }) // The notes do without.
+	found, _ := snapshot.TopicSettings(ctx, snapshot.Prompt(a).Cluster(), lookup.NamesOf(topics), func(string) []string { return keys }) // The notes do without.
 	return found
 }

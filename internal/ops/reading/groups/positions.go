@@ -1,7 +1,6 @@
 package groups
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -208,8 +207,6 @@ func sortedOffsets(found map[model.Partition]admin.GroupOffset) []Offset {
 }
 
 func sortOffsets(offsets []Offset) []Offset {
-	slices.SortFunc(offsets, func(a, b Offset) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
+	slices.SortFunc(offsets, func(a, b Offset) int { return lookup.ComparePartitions(a.Of(), b.Of()) })
 	return offsets
 }

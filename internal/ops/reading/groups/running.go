@@ -1,14 +1,12 @@
 package groups
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
@@ -165,12 +163,9 @@ func (r *runningReset) apply(ctx context.Context) (isApplied bool, _ error) {
 }
 
 func (r *runningReset) offsetsOf(partitions []model.Partition) (offsets []grouppause.Offset) {
-	for _, p := range partitions {
+	for _, p := range slices.SortedFunc(slices.Values(partitions), lookup.ComparePartitions) {
 		offsets = append(offsets, grouppause.Offset{Topic: p.Topic, Partition: p.Index, Offset: int64(r.change.Set[p])})
 	}
-	slices.SortFunc(offsets, func(a, b grouppause.Offset) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
 	return offsets
 }
 

@@ -2,14 +2,10 @@ package lookup
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"maps"
 	"slices"
 	"sync"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 	"github.com/barnabas-log/barnabas/model"
@@ -29,36 +25,14 @@ const (
 // stable offset. Whatever the client's mode, retriable errors are retried until ctx ends, unless another partition has failed
 // permanently. Beside an error, it returns the offsets that it has found.
 func OffsetsAt(ctx context.Context, a *admin.Client, parts []model.Partition, timestamp int64, level consume.Isolation) (Offsets, error) {
-	q := admin.OffsetQuery{Timestamp: timestamp, ReadCommitted: level == consume.ReadCommitted}
-	all, missing := make(Offsets, len(parts)), slices.Clone(parts)
-	var failed admin.Errors
-	err := cluster.Retry(ctx, func() error {
-		found, err := a.Once().ListOffsets(ctx, q, missing...)
-		maps.Copy(all, found)
-		missing = slices.DeleteFunc(missing, func(p model.Partition) bool { _, ok := found[p]; return ok })
-
-		latest, _ := errors.AsType[admin.Errors](err)
-		if latest == nil {
-			failed = nil
-			return err
+	all := make(Offsets, len(parts))
+	gradual := Gradual{Admin: a, Timestamps: []int64{timestamp}, Level: level, What: "the offsets"}
+	gradual.OnFound = func(found map[model.Partition][]model.Offset) {
+		for p, offsets := range found {
+			all[p] = offsets[0]
 		}
-		// An attempt that the deadline has cut short says less than the one before it.
-		if failed == nil || ctx.Err() == nil {
-			failed = latest
-		}
-		if i := slices.IndexFunc(latest, func(e *admin.Error) bool { return !cluster.Retriable(e.Err) }); i >= 0 {
-			return latest[i]
-		}
-		return latest[0]
-	})
-
-	switch {
-	case failed != nil:
-		return all, incomplete.Fail("the offsets", failed)
-	case err == nil && len(missing) > 0:
-		return all, fmt.Errorf("offsets of %s: the response omits the partition", missing[0])
 	}
-	return all, err
+	return all, gradual.Run(ctx, slices.Compact(slices.SortedFunc(slices.Values(parts), ComparePartitions)))
 }
 
 // OffsetsOrEnd is like OffsetsAt, but returns the end offset for a partition that has no record at or after the

@@ -2,6 +2,7 @@
 package lookup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -17,12 +18,17 @@ import (
 )
 
 // TopicNames returns the names of all topics, including internal ones.
-func TopicNames(ctx context.Context, a *admin.Client) (names []string, err error) {
+func TopicNames(ctx context.Context, a *admin.Client) ([]string, error) {
 	topics, err := AllTopics(ctx, a)
+	return NamesOf(topics), err
+}
+
+// NamesOf returns the names of topics.
+func NamesOf(topics []cluster.Topic) (names []string) {
 	for _, t := range topics {
 		names = append(names, t.Name)
 	}
-	return names, err
+	return names
 }
 
 // BrokerIDs returns the ids of the live brokers as text.
@@ -66,6 +72,11 @@ func FirstPartitions(topic string, count int) []model.Partition {
 		parts[i] = model.Partition{Topic: topic, Index: int32(i)}
 	}
 	return parts
+}
+
+// ComparePartitions orders partitions by topic, and then by index.
+func ComparePartitions(a, b model.Partition) int {
+	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }
 
 // TopicsOf returns the sorted names of the partitions' topics.

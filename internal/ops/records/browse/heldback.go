@@ -68,9 +68,7 @@ func (h HeldBack) String() string {
 }
 
 func (h HeldBack) partitions() []model.Partition {
-	return slices.SortedFunc(maps.Keys(h), func(a, b model.Partition) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
-	})
+	return slices.SortedFunc(maps.Keys(h), lookup.ComparePartitions)
 }
 
 // TransactionalIDs returns the ids of the open transactions, as far as the brokers tell the caller. A hanging transaction has none.
