@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
 	"github.com/barnabas-log/barnabas/internal/security/adminacl"
 	"github.com/barnabas-log/barnabas/wire"
@@ -285,15 +286,10 @@ func (f *quotaFlags) alter(cmd *cobra.Command, e admin.Entity, c *quotaChange) (
 
 func (c *quotaChange) apply(ctx context.Context, a *admin.Client, e admin.Entity) error {
 	limits := c.limits()
-	switch {
-	case len(limits) < len(c.set):
+	if len(limits) < len(c.set) {
 		return fmt.Errorf("%w: a quota is named twice", wire.InvalidRequest)
-	case c.dryRun:
-		return a.CheckQuotas(ctx, e, limits, c.unset...)
-	case len(c.unset) > 0:
-		return a.UnsetQuotas(ctx, e, c.unset...)
 	}
-	return a.SetQuotas(ctx, e, limits)
+	return dynconfig.AlterQuotas(ctx, a, e, limits, c.unset, c.dryRun)
 }
 
 func (c *quotaChange) limits() map[string]float64 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
+	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 )
 
 func alterQuotas(ctx context.Context, a *admin.Client, entities []entity, changes []admin.Change) (err error) {
@@ -28,14 +29,10 @@ func alterQuotas(ctx context.Context, a *admin.Client, entities []entity, change
 			return misuse.Errorf("--add-config %s: want a number", change.Name)
 		}
 	}
-	err = a.CheckQuotas(ctx, target, limits, unset...)
-	if err == nil && len(limits) > 0 {
-		err = a.SetQuotas(ctx, target, limits)
+	if err := a.CheckQuotas(ctx, target, limits, unset...); err != nil {
+		return err
 	}
-	if err == nil && len(unset) > 0 {
-		err = a.UnsetQuotas(ctx, target, unset...)
-	}
-	return err
+	return dynconfig.AlterQuotas(ctx, a, target, limits, unset, false)
 }
 
 func (c *call) describeQuotas(ctx context.Context, a *admin.Client, entities []entity) error {

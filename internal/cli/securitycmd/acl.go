@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/ops/access/rights"
 	"github.com/barnabas-log/barnabas/internal/ops/changes/consequences"
+	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/adminacl"
 	"github.com/barnabas-log/barnabas/wire"
@@ -289,17 +290,7 @@ func newACLListCmd(f *connect.Flags) *cobra.Command {
 
 func listACLs(ctx context.Context, c *admin.Client) (acls []acl.Binding, err error) {
 	all, err := c.ACLs(ctx)
-	acls = storedBindings(all)
+	acls = dynconfig.StoredBindings(all)
 	slices.SortFunc(acls, func(a, b acl.Binding) int { return strings.Compare(a.Sentence(), b.Sentence()) })
 	return acls, adviseOnMissingAuthorizer(err)
-}
-
-// storedBindings converts ACLs that a cluster has listed.
-func storedBindings(all []admin.ACL) (acls []acl.Binding) {
-	for _, a := range all {
-		b := adminacl.Binding(a)
-		b.Host = a.Host // A stored empty host matches no client, so it must not appear as the wildcard.
-		acls = append(acls, b)
-	}
-	return acls
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/ops/access/rights"
 	"github.com/barnabas-log/barnabas/internal/ops/changes/consequences"
+	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/adminacl"
 )
@@ -122,7 +123,7 @@ func removeACLs(cmd *cobra.Command, f *connect.Flags, existing, unwanted []acl.B
 	if err == nil && len(r.Safe) > 0 {
 		cmdline.Warn(cmd, f.Assess(cmd.Context(), consequences.RemoveACLs(r.Safe)).Notes...)
 		run := func(a *admin.Client, ctx context.Context, _ ...admin.ACL) error { return r.Run(ctx, a) }
-		err = changeACLs(cmd, f, storedBindings(r.Safe), run, "removed: ")
+		err = changeACLs(cmd, f, dynconfig.StoredBindings(r.Safe), run, "removed: ")
 	}
 	if err == nil {
 		printNotes(cmd, r.Notes())

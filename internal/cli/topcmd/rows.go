@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/groups"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/topicstats"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -73,17 +74,10 @@ func (s *sample) isMeasured(p cluster.Partition) bool {
 	return len(p.Offline) < len(p.Replicas) && !slices.ContainsFunc(p.Replicas, isUnmeasured)
 }
 
-func (s *sample) records(t cluster.Topic) (sum count) {
-	for _, p := range t.Partitions {
-		at := model.Partition{Topic: t.Name, Index: p.Index}
-		start, hasStart := s.starts[at]
-		end, hasEnd := s.ends[at]
-		if !hasStart || !hasEnd {
-			return unknown
-		}
-		sum += count(end - start)
-	}
-	return sum
+func (s *sample) records(t cluster.Topic) count {
+	var stats topicstats.Stats
+	stats.CountRecords(t, topicstats.Logs{Starts: s.starts, Ends: s.ends})
+	return count(stats.Records.Exact())
 }
 
 // writeRate leaves out the partitions that have been added since the earlier sample.

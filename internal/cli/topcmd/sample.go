@@ -70,8 +70,8 @@ func takeSample(ctx context.Context, a *admin.Client, view *topView) sampleResul
 	}
 }
 
-// readPlacement fills in the brokers and the topics. The result may have gaps.
-func (s *sample) readPlacement(ctx context.Context, a *admin.Client) (err error) {
+// readPlacement fills in the brokers and the topics, and adds the topics that it lacks to missing.
+func (s *sample) readPlacement(ctx context.Context, a *admin.Client, missing *incomplete.List) (err error) {
 	s.nodes, err = a.DescribeCluster(ctx)
 	if err != nil {
 		return err
@@ -83,9 +83,8 @@ func (s *sample) readPlacement(ctx context.Context, a *admin.Client) (err error)
 	lookup.OmitAdding(ctx, a, s.topics)
 	s.down = lookup.DownNodes(s.nodes, s.topics)
 
-	var missing incomplete.List
 	missing.Add("the partitions", err)
-	return missing.Err()
+	return nil
 }
 
 // readSizes fills in the log directories. A broker that denies the request has none, which is no gap.
@@ -101,12 +100,11 @@ func (s *sample) readSizes(ctx context.Context, a *admin.Client, missing *incomp
 }
 
 func sampleTopics(ctx context.Context, a *admin.Client, s *sample) error {
-	err := s.readPlacement(ctx, a)
-	if err != nil && !incomplete.IsPartial(err) {
+	var missing incomplete.List
+	err := s.readPlacement(ctx, a, &missing)
+	if err != nil {
 		return err
 	}
-	var missing incomplete.List
-	missing.Add("", err)
 
 	s.topics = slices.DeleteFunc(s.topics, func(t cluster.Topic) bool { return t.Internal })
 	var partitions []model.Partition
@@ -143,27 +141,16 @@ func sampleGroups(ctx context.Context, a *admin.Client, s *sample) (err error) {
 	var missing incomplete.List
 	missing.Add("", err)
 
-	s.offsets, err = groups.PositionsOfAll(ctx, a, s.groups)
+	s.offsets, err = groups.LagOfEach(ctx, a, s.groups)
 	missing.Add("", err)
-	var partitions []model.Partition
-	for _, of := range s.offsets {
-		partitions = append(partitions, groups.PartitionsOf(of)...)
-	}
-	starts, ends, err := lookup.Ranges(ctx, a, "the lag", partitions)
-	missing.Add("", err)
-	for _, of := range s.offsets {
-		groups.Measure(of, starts, ends)
-	}
 	return missing.Err()
 }
 
 func sampleNodes(ctx context.Context, a *admin.Client, s *sample) error {
-	err := s.readPlacement(ctx, a)
-	if err != nil && !incomplete.IsPartial(err) {
+	var missing incomplete.List
+	if err := s.readPlacement(ctx, a, &missing); err != nil {
 		return err
 	}
-	var missing incomplete.List
-	missing.Add("", err)
 	s.readSizes(ctx, a, &missing)
 	return missing.Err()
 }

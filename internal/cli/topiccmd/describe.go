@@ -165,7 +165,7 @@ func describeBatch(ctx context.Context, a *admin.Client, topics []cluster.Topic,
 const tieredAtOnce = 32
 
 func (f *topicFacts) deletesSegments(t cluster.Topic) bool {
-	return !t.Internal && hasDeletePolicy(f.settings[t.Name])
+	return !t.Internal && strings.Contains(dynconfig.Values(f.settings[t.Name])["cleanup.policy"], "delete")
 }
 
 func descriptionOf(t cluster.Topic, read *topicFacts) *topicDescription {
@@ -287,20 +287,8 @@ func (d *topicDescription) printRemoteSize(out io.Writer) {
 
 // overrides returns the settings that are set on r itself, not inherited.
 func overrides(r dynconfig.Resource, all []dynconfig.Setting) map[string]string {
-	out := make(map[string]string)
-	for _, s := range all {
-		if r.Overrides(s) && s.Value != nil {
-			out[s.Key] = *s.Value
-		}
-	}
-	return out
-}
-
-// hasDeletePolicy reports whether a topic's old segments may be deleted.
-func hasDeletePolicy(all []dynconfig.Setting) bool {
-	return slices.ContainsFunc(all, func(s dynconfig.Setting) bool {
-		return s.Key == "cleanup.policy" && s.Value != nil && strings.Contains(*s.Value, "delete")
-	})
+	isInherited := func(s dynconfig.Setting) bool { return !r.Overrides(s) }
+	return dynconfig.Values(slices.DeleteFunc(slices.Clone(all), isInherited))
 }
 
 // retentionPercents queries log.retention.disk.percent on the live nodes that host a topic. Kafka brokers lack the setting, and not

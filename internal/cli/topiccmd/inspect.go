@@ -67,17 +67,11 @@ type offsetsByIndex map[int32]model.Offset
 func readLogOffsets(ctx context.Context, a *admin.Client, t cluster.Topic, timestamp int64) (offsetsByIndex, error) {
 	parts := lookup.Partitions(t.Name, lookup.Indexes(t))
 	found, err := a.ListOffsets(ctx, admin.OffsetQuery{Timestamp: timestamp}, parts...)
-	if len(found) == 0 && err != nil {
-		return nil, incomplete.Fail("the offset", err)
-	}
-
 	offsets := offsetsByIndex{}
 	for _, p := range parts {
 		offsets[p.Index] = offsetOrUnknown(found, p)
 	}
-	var missing incomplete.List
-	missing.Add("the offset", err)
-	return offsets, missing.Err()
+	return offsets, incomplete.OfList("the offset", len(found), err)
 }
 
 func offsetOrUnknown(found lookup.Offsets, p model.Partition) model.Offset {

@@ -72,18 +72,11 @@ func listTxns(ctx context.Context, a *admin.Client, which admin.TransactionFilte
 		return nil, misuse.Errorf("no such state: %q", unknown)
 	}
 
-	const what = "the list of transactions"
-	var missing incomplete.List
-	missing.Add(what, err)
-	if len(found) == 0 && incomplete.IsFailure(missing.Err()) {
-		return nil, incomplete.Fail(what, err)
-	}
-
 	list := make([]listedTxn, len(found))
 	for i, t := range found {
 		list[i] = listedTxn{t.ID, t.Producer, t.State}
 	}
-	return list, missing.Err()
+	return list, incomplete.OfList("the list of transactions", len(found), err)
 }
 
 func printTxns(out io.Writer, list []listedTxn) error {

@@ -13,7 +13,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/security/adminacl"
 	"github.com/barnabas-log/barnabas/internal/security/usage"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -69,7 +68,7 @@ func GeneratedNameWarnings(r *usage.Report, j *acl.Authorizer) []string {
 // are enforced. A listing does not tell which topic its client has looked for, so it cannot become an ACL. The warnings are printable.
 func ListingWarnings(r *usage.Report, since int64, existing []Resource, j *acl.Authorizer, s Suggestion) (warnings []string) {
 	withSuggestion := *j
-	withSuggestion.ACLs = j.ACLs.With(s.bindings()...)
+	withSuggestion.ACLs = j.ACLs.With(dynconfig.StoredBindings(s.ACLs)...)
 	topics, listings := topicsIdleFirst(r, since, existing), map[string]*usage.Use{}
 	for i := range r.Uses {
 		if u := &r.Uses[i]; u.IsListing && u.Type == acl.Topic && u.Last >= since && u.User != usage.Anonymous {
@@ -109,11 +108,4 @@ func topicsIdleFirst(r *usage.Report, since int64, existing []Resource) []string
 	slices.Sort(idle)
 	slices.Sort(used)
 	return append(idle, used...)
-}
-
-func (s Suggestion) bindings() (all []acl.Binding) {
-	for _, a := range s.ACLs {
-		all = append(all, adminacl.Binding(a))
-	}
-	return all
 }

@@ -29,12 +29,6 @@ func ReadAuthorizer(ctx context.Context, a *admin.Client) (*acl.Authorizer, erro
 	if err != nil {
 		return nil, err
 	}
-	bindings := make([]acl.Binding, len(stored))
-	for i, x := range stored {
-		bindings[i] = adminacl.Binding(x)
-		bindings[i].Host = x.Host // A stored empty host matches no client, so it must not become the wildcard.
-	}
-
 	var missing incomplete.List
 	roles, err := ReadRoles(ctx, a)
 	missing.Add("the roles", err)
@@ -46,9 +40,19 @@ func ReadAuthorizer(ctx context.Context, a *admin.Client) (*acl.Authorizer, erro
 	}
 
 	return &acl.Authorizer{
-		ACLs:         new(acl.List).With(bindings...).WithRoles(roles),
+		ACLs:         new(acl.List).With(StoredBindings(stored)...).WithRoles(roles),
 		SuperUsers:   config.SuperUsers(values[superUsersKey]),
 		AllowIfNoACL: strings.EqualFold(values[openAccessKey], "true"),
 		Trial:        strings.EqualFold(values[config.TrialKey], "true"),
 	}, missing.Err()
+}
+
+// StoredBindings converts ACLs as a cluster stores them.
+func StoredBindings(stored []admin.ACL) []acl.Binding {
+	bindings := make([]acl.Binding, len(stored))
+	for i, x := range stored {
+		bindings[i] = adminacl.Binding(x)
+		bindings[i].Host = x.Host // A stored empty host matches no client, so it must not become the wildcard.
+	}
+	return bindings
 }

@@ -3,12 +3,12 @@ package reassign
 import (
 	"context"
 	"fmt"
-	"time"
+	"maps"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
-	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/health"
 	"github.com/barnabas-log/barnabas/internal/ops/placement/survey"
 )
 
@@ -38,23 +38,13 @@ func checkIdle(ctx context.Context, a *admin.Client) error {
 	if len(moving) > 0 {
 		return fmt.Errorf("%s still being reassigned", phrase.Plural(int64(len(moving)), "partition is", "partitions are"))
 	}
-	nodes, err := health.Nodes(ctx, a.Cluster(), time.Now())
-	if err != nil {
-		return err
-	}
-	for _, n := range nodes {
-		if n.Fenced {
-			continue
-		}
-		dirs, err := a.LogDirs(ctx, n.ID)
-		if err != nil {
-			return err
-		}
-		for _, d := range dirs[n.ID] {
+	dirs, err := a.LogDirs(ctx)
+	for _, id := range slices.Sorted(maps.Keys(dirs)) {
+		for _, d := range dirs[id] {
 			if len(d.Future) > 0 {
-				return fmt.Errorf("node %d is still moving %s between log directories", n.ID, phrase.Count(len(d.Future), "replica"))
+				return fmt.Errorf("node %d is still moving %s between log directories", id, phrase.Count(len(d.Future), "replica"))
 			}
 		}
 	}
-	return nil
+	return err
 }

@@ -35,12 +35,7 @@ func List(ctx context.Context, a *admin.Client) ([]Listed, error) {
 
 // ListingError returns the gaps of a list of groups. If a failure has left it empty, there is nothing to show.
 func ListingError(listed []admin.ListedGroup, err error) error {
-	var missing incomplete.List
-	missing.Add("the list of groups", err)
-	if len(listed) == 0 && incomplete.IsFailure(missing.Err()) {
-		return incomplete.Fail("the list of groups", err)
-	}
-	return missing.Err()
+	return incomplete.OfList("the list of groups", len(listed), err)
 }
 
 // Group describes a group, its members and its offsets.

@@ -82,17 +82,9 @@ func PlanReset(ctx context.Context, a *admin.Client, group string, selection Sel
 
 // PlanResetTo is like [PlanReset] for offsets that the caller has chosen.
 func PlanResetTo(ctx context.Context, a *admin.Client, offsets []Offset) ([]Offset, error) {
-	indexes := lookup.IndexesByTopic(PartitionsOf(offsets))
-	topics := slices.Sorted(maps.Keys(indexes))
-	lookup.Prefetch(ctx, a, topics)
-	for _, topic := range topics { // Otherwise the offset lookup would wait for a topic that may never exist.
-		t, err := a.Cluster().Topic(ctx, topic)
-		if err == nil {
-			_, err = lookup.SelectPartitions(t, indexes[topic])
-		}
-		if err != nil {
-			return nil, err
-		}
+	// Without this check, the offset lookup would wait for a topic that may never exist.
+	if _, err := Selection(lookup.IndexesByTopic(PartitionsOf(offsets))).partitions(ctx, a); err != nil {
+		return nil, err
 	}
 	offsets = slices.Clone(offsets)
 	return offsets, ToCurrent().apply(ctx, a, offsets)
@@ -128,27 +120,34 @@ func currentOffsets(ctx context.Context, a *admin.Client, group string, selectio
 	for _, o := range committed {
 		known[o.Of()] = o
 	}
+	selected, err := selection.partitions(ctx, a)
 	var offsets []Offset
-	topics := slices.Sorted(maps.Keys(selection))
+	for _, p := range selected {
+		o, ok := known[p]
+		if !ok {
+			o = Offset{Topic: p.Topic, Partition: p.Index, Offset: -1}
+		}
+		offsets = append(offsets, o)
+	}
+	return offsets, err
+}
+
+// partitions returns the selected partitions in order. It fails if one of them does not exist.
+func (s Selection) partitions(ctx context.Context, a *admin.Client) (selected []model.Partition, _ error) {
+	topics := slices.Sorted(maps.Keys(s))
 	lookup.Prefetch(ctx, a, topics)
 	for _, topic := range topics {
 		t, err := a.Cluster().Topic(ctx, topic)
 		if err != nil {
 			return nil, err
 		}
-		indexes, err := lookup.SelectPartitions(t, selection[topic])
+		indexes, err := lookup.SelectPartitions(t, s[topic])
 		if err != nil {
 			return nil, err
 		}
-		for _, p := range lookup.Partitions(topic, indexes) {
-			o, ok := known[p]
-			if !ok {
-				o = Offset{Topic: topic, Partition: p.Index, Offset: -1}
-			}
-			offsets = append(offsets, o)
-		}
+		selected = append(selected, lookup.Partitions(topic, indexes)...)
 	}
-	return offsets, nil
+	return selected, nil
 }
 
 // apply sets the offsets to the target, clamped to each partition's range. It returns the gaps.

@@ -116,6 +116,16 @@ func Fail(what string, err error) error {
 	return &failure{gapsOf(what, err)}
 }
 
+// OfList returns the error of a request that has found count items. That is partial, unless the request has failed without finding any.
+func OfList(what string, count int, err error) error {
+	var missing List
+	missing.Add(what, err)
+	if count == 0 && IsFailure(missing.Err()) {
+		return Fail(what, err)
+	}
+	return missing.Err()
+}
+
 type failure struct{ gaps []gap }
 
 func (f *failure) Error() string { return (&Error{f.gaps}).Error() }

@@ -2,10 +2,10 @@ package topicstats
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -16,20 +16,16 @@ import (
 // markers go unnoticed.
 func ReadMarkers(ctx context.Context, a *admin.Client, partitions []model.Partition) map[model.Partition]bool {
 	producers, err := a.Once().Producers(ctx, partitions...)
-	failures, isByPartition := errors.AsType[admin.Errors](err)
-	if err != nil && !isByPartition {
+	failures, err := adminerr.Split(err)
+	if err != nil {
 		return nil
-	}
-	hasFailed := map[string]bool{}
-	for _, failure := range failures {
-		hasFailed[failure.Of] = true
 	}
 
 	// A producer has no coordinator epoch before its first marker.
 	hasMarker := func(p admin.ActiveProducer) bool { return p.CoordinatorEpoch >= 0 }
 	found := map[model.Partition]bool{}
 	for _, p := range partitions {
-		if !hasFailed[p.String()] {
+		if failures[p.String()] == nil {
 			found[p] = slices.ContainsFunc(producers[p], hasMarker)
 		}
 	}
