@@ -148,6 +148,10 @@ func (f *applyFlags) plan(cmd *cobra.Command, target apply.Target, file *apply.F
 	plan, err := apply.NewPlan(cmd.Context(), target, file, f.Options)
 	err = explain(err)
 	f.WarnIfStale(cmd, target.Registry)
+	hasPlan := err == nil || incomplete.IsPartial(err)
+	if hasPlan && f.check && !plan.Differs() {
+		plan.Steps = plan.Steps[:0]
+	}
 	if incomplete.IsPartial(err) && (f.check || f.dryRun) {
 		return nil, errors.Join(err, f.showUnchecked(cmd, plan))
 	}
@@ -156,9 +160,6 @@ func (f *applyFlags) plan(cmd *cobra.Command, target apply.Target, file *apply.F
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w\nnothing was changed", err)
-	}
-	if f.check && !plan.Differs() {
-		plan.Steps = plan.Steps[:0]
 	}
 	return plan, nil
 }
@@ -202,9 +203,6 @@ func (f *applyFlags) noteOtherRights(cmd *cobra.Command, target apply.Target, ta
 
 // showUnchecked prints the plan for a cluster without a controller, which can neither validate it nor confirm that it is complete.
 func (f *applyFlags) showUnchecked(cmd *cobra.Command, plan *apply.Plan) error {
-	if f.check && !plan.Differs() {
-		plan.Steps = plan.Steps[:0]
-	}
 	return f.Print(cmd.OutOrStdout(), result{Plan: plan}, func(out io.Writer) error {
 		printPlan(out, plan)
 		return nil

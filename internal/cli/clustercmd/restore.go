@@ -220,18 +220,14 @@ func (r *restoreFlags) print(out io.Writer, report *restore.Report, now time.Tim
 }
 
 func printLowered(out io.Writer, lowered []restore.LoweredOffset) error {
-	if len(lowered) == 0 {
-		return nil
-	}
-	fmt.Fprintln(out)
-	return output.WriteTable(out, "GROUP\tPARTITION\tOLD OFFSET\tLOWERED TO", func(w io.Writer) {
-		for _, l := range lowered[:min(len(lowered), maxLoweredRows)] {
-			fmt.Fprintf(w, "%s\t%s-%d\t%d\t%d\n", output.OrDash(l.Group), l.Topic, l.Partition, l.From, l.To)
-		}
-		if more := len(lowered) - maxLoweredRows; more > 0 {
-			fmt.Fprintf(w, "and %d more; see --json\n", more)
-		}
+	shown := lowered[:min(len(lowered), maxLoweredRows)]
+	err := output.WriteSection(out, "GROUP\tPARTITION\tOLD OFFSET\tLOWERED TO", shown, func(w io.Writer, l restore.LoweredOffset) {
+		fmt.Fprintf(w, "%s\t%s-%d\t%d\t%d\n", output.OrDash(l.Group), l.Topic, l.Partition, l.From, l.To)
 	})
+	if more := len(lowered) - len(shown); more > 0 {
+		fmt.Fprintf(out, "and %d more; see --json\n", more)
+	}
+	return err
 }
 
 func (r *restoreFlags) printNextSteps(out io.Writer, report *restore.Report) error {

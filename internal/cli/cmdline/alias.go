@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 )
 
 // Alias lets a flag be given under the names that other Kafka tools use for it. A name of one letter is a shorthand.
@@ -20,11 +22,10 @@ func Alias(flags *pflag.FlagSet, target string, names ...string) {
 
 // Hidden defines a flag that is not shown in help and that passes its value to set. A name of one letter is a shorthand.
 func Hidden(flags *pflag.FlagSet, name string, set func(value string) error) *pflag.Flag {
-	f := &pflag.Flag{Name: name, Value: funcValue(set), Hidden: true}
-	if len(name) == 1 {
-		f.Shorthand = name
-	}
-	flags.AddFlag(f)
+	shorthand := phrase.If(len(name) == 1, name)
+	flags.FuncP(name, shorthand, "", set)
+	f := flags.Lookup(name)
+	f.Hidden = true
 	return f
 }
 
@@ -38,12 +39,6 @@ func HiddenSwitch(flags *pflag.FlagSet, name string, set func()) {
 		return err
 	}).NoOptDefVal = "true"
 }
-
-type funcValue func(string) error
-
-func (f funcValue) Set(value string) error { return f(value) }
-func (funcValue) String() string           { return "" }
-func (funcValue) Type() string             { return "string" }
 
 // ArgumentFlag lets the leading arguments of cmd be given with a flag, as in "--topic letters". Call it after cmd has
 // its Args and RunE.

@@ -3,6 +3,7 @@ package cmdline
 import (
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/typedtime"
 )
 
@@ -13,4 +14,16 @@ const TimeFormats = "'2026-03-01 14:30' (local, unless Z or +05:30 follows), Uni
 func ParseTime(text string, now time.Time) (int64, error) {
 	t, err := typedtime.ParseTimestamp(text, now)
 	return t.UnixMilli(), err
+}
+
+// ParseTimeFlag reads the value of a flag that takes a time. It returns the zero time for an empty value.
+func ParseTimeFlag(name, text string, now time.Time) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	at, err := typedtime.ParseTimestamp(text, now)
+	if err != nil {
+		return time.Time{}, misuse.Errorf("--%s %q: %w", name, text, err)
+	}
+	return at, nil
 }

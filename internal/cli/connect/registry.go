@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -41,6 +43,22 @@ func (f *Flags) OpenRegistry(ctx context.Context, m admin.Cluster) (*serde.Regis
 		return f.RegistryAt(f.Registry)
 	}
 	return f.BuiltInRegistry(ctx, m)
+}
+
+// FindRegistry is like [Flags.OpenRegistry] for a command that can do without schemas, and returns nil if there is no registry. The
+// registry prints its warnings to notes.
+func (f *Flags) FindRegistry(ctx context.Context, m admin.Cluster, notes io.Writer) (*serde.Registry, error) {
+	if f.Registry == NoRegistry {
+		return nil, nil
+	}
+	r, err := f.OpenRegistry(ctx, m)
+	if errors.Is(err, ErrNoRegistry) {
+		return nil, nil
+	}
+	if r != nil {
+		r.Warn = func(warning string) { fmt.Fprintln(notes, "barnabas: warning:", warning) }
+	}
+	return r, err
 }
 
 // RegistryAt returns the registry at a URL, with the credentials and the TLS settings that the client properties have for a registry.

@@ -3,7 +3,6 @@ package consolecmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -90,29 +89,19 @@ func (f *flags) optionsFor(cmd *cobra.Command, c *connect.Flags) (console.Option
 
 // registryOf returns [console.Options.Registry] for the registry that the other commands use with the same flags.
 func registryOf(cmd *cobra.Command, c *connect.Flags) (func(context.Context, *gateway.Caller) (*serde.Registry, error), error) {
-	warn := func(warning string) { cmd.PrintErrln("barnabas: warning:", warning) }
 	switch c.Registry {
 	case connect.NoRegistry:
 		return nil, nil
 	case "":
 		return func(ctx context.Context, caller *gateway.Caller) (*serde.Registry, error) {
-			builtIn, err := c.BuiltInRegistry(ctx, caller.Cluster())
-			if errors.Is(err, connect.ErrNoRegistry) {
-				return nil, nil
-			}
-			if err != nil {
-				return nil, err
-			}
-			builtIn.Warn = warn
-			return builtIn, nil
+			return c.FindRegistry(ctx, caller.Cluster(), cmd.ErrOrStderr())
 		}, nil
 	}
 
-	external, err := c.OpenRegistry(cmd.Context(), nil) // Only the built-in one needs the brokers.
+	external, err := c.FindRegistry(cmd.Context(), nil, cmd.ErrOrStderr()) // Only the built-in one needs the brokers.
 	if err != nil {
 		return nil, err
 	}
-	external.Warn = warn
 	return func(context.Context, *gateway.Caller) (*serde.Registry, error) { return external, nil }, nil
 }
 

@@ -76,7 +76,7 @@ func (f *dafkaBenchFlags) run(cmd *cobra.Command, kind string) error {
 	took, err := measure(cmd.Context(), c)
 	cpu = bench.ProcessCPU(os.Getpid()) - cpu
 	if err = errors.Join(err, end()); err != nil {
-		return simplifyCancel(cmd.Context(), err)
+		return err
 	}
 	rate := float64(f.count) / took.Seconds()
 	result := map[string]any{
@@ -126,10 +126,9 @@ func (f *dafkaBenchFlags) publish(ctx context.Context, p *dafka.Producer) error 
 // awaitPeers waits until want peers are connected.
 func (f *dafkaBenchFlags) awaitPeers(ctx context.Context, peers func() dafka.Stats, want int) error {
 	for peers().Peers < want {
-		if ctx.Err() != nil {
+		if !backoff.Sleep(ctx, 10*time.Millisecond) {
 			return ctx.Err()
 		}
-		backoff.Sleep(ctx, 10*time.Millisecond)
 	}
 	backoff.Sleep(ctx, 500*time.Millisecond) // Let the connections and their subscriptions settle.
 	return ctx.Err()

@@ -102,7 +102,7 @@ func (f *dafkaConsumeFlags) run(cmd *cobra.Command, topics []string) error {
 	if err != nil && cmd.Context().Err() == nil {
 		return err // Close would save a position past the records that were not printed.
 	}
-	return simplifyCancel(cmd.Context(), errors.Join(err, consumer.Close(context.Background())))
+	return errors.Join(err, consumer.Close(context.Background()))
 }
 
 // print prints records up to the limit. It flushes the output before it waits for more.

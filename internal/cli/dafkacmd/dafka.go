@@ -5,7 +5,6 @@ package dafkacmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -133,12 +132,4 @@ the keys can neither read nor write. The C implementation does not support encry
 func untilStopped(cmd *cobra.Command, close func(context.Context) error) error {
 	<-cmd.Context().Done()
 	return close(context.Background())
-}
-
-// simplifyCancel returns plain context.Canceled if err results from the user canceling the command, and err otherwise.
-func simplifyCancel(ctx context.Context, err error) error {
-	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
-		return context.Canceled
-	}
-	return err
 }

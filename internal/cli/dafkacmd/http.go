@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
+	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/nodestatus"
 )
 
 // metric is a metric of a brokerless node.
@@ -66,8 +67,7 @@ func (p *httpServer) close() {
 // isExternal reports whether other machines can reach an endpoint.
 func isExternal(endpoint string) bool {
 	host, _, err := net.SplitHostPort(strings.TrimPrefix(endpoint, "tcp://"))
-	ip := net.ParseIP(host)
-	return err == nil && host != "localhost" && (ip == nil || !ip.IsLoopback())
+	return err == nil && !nodestatus.IsLoopback(host)
 }
 
 // connectEndpoint converts a bind endpoint to one that this machine can connect to.

@@ -100,7 +100,7 @@ func (f *dafkaProduceFlags) run(cmd *cobra.Command, topic string) error {
 		return closed // Return this error even after an interrupt, because records were lost.
 	}
 	if err = errors.Join(err, closed); err != nil {
-		return simplifyCancel(cmd.Context(), err)
+		return err
 	}
 	if f.json {
 		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"topic": topic, "producer": p.Address(), "records": records.Load()})

@@ -174,18 +174,11 @@ func remarksOnPreview(p groups.Preview) (remarks []string) {
 
 // parseTime returns the zero time if the target is no time.
 func (f *resetFlags) parseTime() (time.Time, error) {
-	if f.time == "" {
-		return time.Time{}, nil
-	}
 	now := time.Now()
 	if f.isInUTC {
 		now = now.UTC()
 	}
-	at, err := typedtime.ParseTimestamp(f.time, now)
-	if err != nil {
-		return time.Time{}, misuse.Errorf("--to-time %q: %w", f.time, err)
-	}
-	return at, nil
+	return cmdline.ParseTimeFlag("to-time", f.time, now)
 }
 
 // planFunc computes the new offsets. They may have gaps.

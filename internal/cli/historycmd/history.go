@@ -108,21 +108,10 @@ func (f *historyFlags) completeQuery(args []string) (err error) {
 		return misuse.Errorf("--limit %d: want 0 or more", q.Limit)
 	}
 	q.User = strings.TrimPrefix(q.User, "User:")
-	if q.Since, err = parseTime("since", f.since); err == nil {
-		q.Until, err = parseTime("until", f.until)
+	if q.Since, err = cmdline.ParseTimeFlag("since", f.since, time.Now()); err == nil {
+		q.Until, err = cmdline.ParseTimeFlag("until", f.until, time.Now())
 	}
 	return err
-}
-
-func parseTime(flag, text string) (time.Time, error) {
-	if text == "" {
-		return time.Time{}, nil
-	}
-	millis, err := cmdline.ParseTime(text, time.Now())
-	if err != nil {
-		return time.Time{}, misuse.Errorf("--%s %q: %w", flag, text, err)
-	}
-	return time.UnixMilli(millis), nil
 }
 
 // connectionFlags returns the flags that take an undo command to the cluster whose history it is from.

@@ -35,15 +35,12 @@ func newStatus(f *connect.Flags) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			show := func(out io.Writer, m mirror.Status) error { return writeStatus(out, &m, len(c.Topics) > 0) }
 			return f.Print(cmd.OutOrStdout(), r.Mirrors, func(out io.Writer) (err error) {
 				if len(r.Mirrors) == 0 {
 					_, err = fmt.Fprintln(out, "no mirrors")
 				}
-				for i := range r.Mirrors {
-					fmt.Fprint(out, phrase.If(i > 0, "\n"))
-					err = cmp.Or(err, writeStatus(out, &r.Mirrors[i], len(c.Topics) > 0))
-				}
-				return err
+				return cmp.Or(err, output.PrintSeparated(out, r.Mirrors, show))
 			})
 		},
 	})

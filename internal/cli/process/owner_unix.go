@@ -6,15 +6,15 @@ import (
 	"context"
 	"os"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 )
 
 // awaitParentExit reports whether the parent ended before ctx did. It polls, because Linux sends its parent-death signal when
 // the starting thread ends, which in a JVM can be long before the process does.
 func awaitParentExit(ctx context.Context, parent int) bool {
 	for os.Getppid() == parent {
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, 100*time.Millisecond) {
 			return false
 		}
 	}

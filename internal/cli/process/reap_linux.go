@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 )
 
 // reapDelay leaves a child of this program, such as an AWS credential_process, to the code that waits for its status.
@@ -24,9 +26,7 @@ func ReapOrphans(ctx context.Context) {
 	defer signal.Stop(exited)
 	for {
 		found := zombies()
-		select {
-		case <-time.After(reapDelay):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, reapDelay) {
 			return
 		}
 		for _, pid := range found {

@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/cli/process"
 	"github.com/barnabas-log/barnabas/internal/cli/stream"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/misuse"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/records/recordview"
@@ -281,22 +282,15 @@ func showProgress(out io.Writer, isTyped bool, w *stream.Writer) func() {
 		return func() {}
 	}
 	return process.InBackground(context.Background(), func(ctx context.Context) {
-		tick := time.NewTicker(500 * time.Millisecond)
-		defer tick.Stop()
 		begin := time.Now()
 		shown := false
-		for {
-			select {
-			case <-ctx.Done():
-				if shown {
-					fmt.Fprint(out, "\r\x1b[K")
-				}
-				return
-			case <-tick.C:
-				shown = true
-				seconds := cmp.Or(time.Since(begin).Seconds(), 1)
-				fmt.Fprintf(out, "\r\x1b[K%s, %.1f MB/s", phrase.Count(int(w.Records.Load()), "record"), float64(w.Bytes.Load())/1e6/seconds)
-			}
+		for backoff.Sleep(ctx, 500*time.Millisecond) {
+			shown = true
+			seconds := cmp.Or(time.Since(begin).Seconds(), 1)
+			fmt.Fprintf(out, "\r\x1b[K%s, %.1f MB/s", phrase.Count(int(w.Records.Load()), "record"), float64(w.Bytes.Load())/1e6/seconds)
+		}
+		if shown {
+			fmt.Fprint(out, "\r\x1b[K")
 		}
 	})
 }

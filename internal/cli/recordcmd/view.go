@@ -3,7 +3,6 @@ package recordcmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -51,19 +50,7 @@ func newView(ctx context.Context, f *connect.Flags, given *viewFlags, resolve fu
 
 // registryOf returns a function that returns the registry, or nil if there is none. Only its first call asks the broker.
 func registryOf(ctx context.Context, f *connect.Flags, m *cluster.Map, notes io.Writer) func() (*serde.Registry, error) {
-	return sync.OnceValues(func() (*serde.Registry, error) {
-		if f.Registry == connect.NoRegistry {
-			return nil, nil
-		}
-		r, err := f.OpenRegistry(ctx, m)
-		if errors.Is(err, connect.ErrNoRegistry) {
-			return nil, nil
-		}
-		if r != nil {
-			r.Warn = func(warning string) { fmt.Fprintln(notes, "barnabas: warning:", warning) }
-		}
-		return r, err
-	})
+	return sync.OnceValues(func() (*serde.Registry, error) { return f.FindRegistry(ctx, m, notes) })
 }
 
 // prepareToRead fails early if the flags need a registry that is not there.

@@ -68,10 +68,7 @@ func writeImageMarker(cfg *config.Broker, dir string) error {
 	return vfs.WriteFile(vfs.OS{}, filepath.Join(dir, config.KafkaVariablesMarker), []byte(cfg.Image.Marker))
 }
 
-func hasImageMarker(dir string) bool {
-	_, err := vfs.OS{}.Stat(filepath.Join(dir, config.KafkaVariablesMarker))
-	return err == nil
-}
+func hasImageMarker(dir string) bool { return exists(filepath.Join(dir, config.KafkaVariablesMarker)) }
 
 // ImageUsers returns the SCRAM users that the variables of a Kafka image define.
 func ImageUsers(cfg *config.Broker) (users []format.User) {

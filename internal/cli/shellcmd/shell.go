@@ -350,11 +350,7 @@ func (s *shell) view(ctx context.Context) *recordview.View {
 		if s.flags.Registry != "" {
 			return nil, nil
 		}
-		registry, err := s.flags.BuiltInRegistry(ctx, s.m)
-		if errors.Is(err, connect.ErrNoRegistry) {
-			return nil, nil
-		}
-		return registry, err
+		return s.flags.FindRegistry(ctx, s.m, io.Discard)
 	})}
 }
 
