@@ -121,13 +121,7 @@ func (f *deadLetterFlags) run(cmd *cobra.Command, topic string) error {
 
 	f.showProgress(cmd, d)
 	letters, summary, err := f.summarize(d, found)
-	if incomplete.IsPartial(err) {
-		return errors.Join(f.printIncomplete(cmd, topic, summary), err)
-	}
-	if err != nil {
-		return err
-	}
-	return f.showAndSend(cmd, d, topic, letters, summary)
+	return f.showAndSend(cmd, d, topic, letters, summary, err)
 }
 
 // runGroup is run for the default letters of a share group.
@@ -159,13 +153,7 @@ func (f *deadLetterFlags) runGroup(cmd *cobra.Command) error {
 	summary, err := letters.Summarize(d.ctx)
 	d.clearProgress()
 	title := "group " + phrase.Printable(f.shareGroup)
-	if incomplete.IsPartial(err) {
-		return errors.Join(f.printIncomplete(cmd, title, summary), err)
-	}
-	if err != nil {
-		return err
-	}
-	return f.showAndSend(cmd, d, title, &letters, summary)
+	return f.showAndSend(cmd, d, title, &letters, summary, err)
 }
 
 // isUnknownShareGroup reports whether the coordinator says that it has no such share group. The letters do not depend on the
@@ -184,8 +172,15 @@ func (f *deadLetterFlags) basisOf(cmd *cobra.Command, d *session) basis.Basis {
 	return lookup.BasisOf(found.Topics)
 }
 
-// showAndSend prints a complete summary, and then sends its letters if the user wants that.
-func (f *deadLetterFlags) showAndSend(cmd *cobra.Command, d *session, title string, letters *transfer.DeadLetters, summary *transfer.Summary) (err error) {
+// showAndSend prints a summary, and then sends its letters if it is complete and the user wants that. err is that of the summary.
+func (f *deadLetterFlags) showAndSend(cmd *cobra.Command, d *session, title string, letters *transfer.DeadLetters, summary *transfer.Summary, err error) error {
+	if incomplete.IsPartial(err) {
+		return errors.Join(f.printIncomplete(cmd, title, summary), err)
+	}
+	if err != nil {
+		return err
+	}
+
 	for _, id := range letters.IDs {
 		if !slices.ContainsFunc(summary.Kinds, func(k *transfer.Kind) bool { return k.ID == id }) {
 			d.note("no letter that is still to be sent has the ID %s", phrase.Printable(id))

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/changes/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/placement/reassign"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/internal/ops/records/writer"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
@@ -113,10 +114,7 @@ func (s *state) readTopics(ctx context.Context, target Target, wanted func(clust
 		return err
 	}
 
-	var names []string
-	for _, t := range topics {
-		names = append(names, t.Name)
-	}
+	names := lookup.NamesOf(topics)
 	settings, inherited, err := readSettings(ctx, a, dynconfig.Topic, admin.OfTopic, names)
 	s.Topics, s.topicDefaults, s.isResizing = map[string]Topic{}, inherited, map[string]bool{}
 	for _, t := range topics {

@@ -77,9 +77,5 @@ func (c *Cluster) offsetsOf(ctx context.Context, group string) map[model.Partiti
 		return nil
 	}
 
-	offsets := map[model.Partition]model.Offset{}
-	for _, o := range positions {
-		offsets[o.Of()] = model.Offset(o.Offset)
-	}
-	return offsets
+	return groups.OffsetMap(positions)
 }

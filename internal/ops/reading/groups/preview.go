@@ -63,7 +63,7 @@ func (p Preview) Offsets() []Offset {
 
 // MovesFrom pairs planned offsets with those that they replace.
 func MovesFrom(previous, planned []Offset) []Move {
-	moves, current := make([]Move, len(planned)), offsetMap(previous)
+	moves, current := make([]Move, len(planned)), OffsetMap(previous)
 	for i, o := range planned {
 		moves[i] = Move{o, -1}
 		if at, ok := current[o.Of()]; ok {
@@ -119,7 +119,7 @@ func (k Known) basis(partitions []model.Partition) basis.Basis {
 	if len(k.Members) > 0 {
 		return nil
 	}
-	current, offsets := offsetMap(k.Positions), map[string]model.Offset{}
+	current, offsets := OffsetMap(k.Positions), map[string]model.Offset{}
 	for _, p := range partitions {
 		if o, ok := current[p]; ok {
 			offsets[p.String()] = o

@@ -190,7 +190,8 @@ func (t Target) apply(ctx context.Context, a *admin.Client, offsets []Offset) er
 	return missing.Err()
 }
 
-func offsetMap(offsets []Offset) map[model.Partition]model.Offset {
+// OffsetMap returns the offsets by partition.
+func OffsetMap(offsets []Offset) map[model.Partition]model.Offset {
 	next := make(map[model.Partition]model.Offset, len(offsets))
 	for _, o := range offsets {
 		next[o.Of()] = model.Offset(o.Offset)
@@ -200,7 +201,7 @@ func offsetMap(offsets []Offset) map[model.Partition]model.Offset {
 
 // Commit sets the offsets of a group that has no members. If the group does not exist, it becomes a consumer group.
 func Commit(ctx context.Context, a *admin.Client, group string, offsets []Offset) error {
-	return Reset(ctx, a, group, Change{Set: offsetMap(offsets)})
+	return Reset(ctx, a, group, Change{Set: OffsetMap(offsets)})
 }
 
 func commit(ctx context.Context, a *admin.Client, group string, next map[model.Partition]model.Offset) error {

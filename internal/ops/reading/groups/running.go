@@ -35,7 +35,7 @@ type Change struct {
 
 // ChangeTo returns the reset to some offsets, which the user has agreed to for a group with that many members.
 func ChangeTo(offsets []Offset, members int) Change {
-	return Change{Set: offsetMap(offsets), IsRunning: members > 0}
+	return Change{Set: OffsetMap(offsets), IsRunning: members > 0}
 }
 
 // RunningEffect says what a reset does to a group's members, in a sentence without a capital and a period.
