@@ -94,7 +94,7 @@ func (c *Client) Group(ctx context.Context, group string) (Group, error) {
 			return Group{}, &Error{model.NoNode, "group " + group, cluster.ResponseError(g.ErrorCode, g.ErrorMessage)}
 		}
 	}
-	if err != nil && ctx.Err() != nil { // Another request would only hide the cause.
+	if err != nil && (ctx.Err() != nil || cluster.Retriable(err)) { // Another request would only hide the cause.
 		return Group{}, err
 	}
 	return c.classicGroup(ctx, group) // It is a classic group, or the broker supports no others.
