@@ -1,4 +1,4 @@
-// Package parallel runs the iterations of a loop on a bounded number of goroutines.
+// Package parallel runs the iterations of a loop on a bounded number of goroutines, or alternatives until one succeeds.
 //
 // It does not use errgroup, which starts a goroutine for each iteration. That takes up to twice the CPU time for short iterations, and
 // the journal has one for each log in every frame.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/adminerr"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -108,6 +109,9 @@ func settingsOf(details []admin.SettingDetail) []Setting {
 // brokerTimeout limits the wait for a broker while there are others to ask, because a host that is down gives no error.
 const brokerTimeout = 3 * time.Second
 
+// nextBrokerDelay is how long a broker is asked alone. It is short, because the caller may already have waited for a missing controller.
+const nextBrokerDelay = 150 * time.Millisecond
+
 // DescribeAnyBroker returns the settings of the first broker that responds, for settings that all brokers should share. A
 // broker that has stopped is still listed until it is fenced.
 func DescribeAnyBroker(ctx context.Context, a *admin.Client, o DescribeOptions) ([]Setting, error) {
@@ -115,15 +119,28 @@ func DescribeAnyBroker(ctx context.Context, a *admin.Client, o DescribeOptions) 
 	if err != nil || len(nodes) == 0 {
 		return nil, err
 	}
-	last := len(nodes) - 1
-	for _, n := range nodes[:last] {
-		bounded, cancel := context.WithTimeout(ctx, brokerTimeout)
-		list, err := Describe(bounded, a.Once(), OfBroker(n.ID), o)
-		if cancel(); err == nil || errors.Is(err, wire.ClusterAuthorizationFailed) {
-			return list, err
-		}
+	type answer struct {
+		settings []Setting
+		denial   error
 	}
-	return Describe(ctx, a, OfBroker(nodes[last].ID), o)
+	first, failures := parallel.First(ctx, len(nodes), nextBrokerDelay, func(ctx context.Context, i int) (answer, error) {
+		client := a
+		if i < len(nodes)-1 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, brokerTimeout)
+			defer cancel()
+			client = a.Once()
+		}
+		settings, err := Describe(ctx, client, OfBroker(nodes[i].ID), o)
+		if errors.Is(err, wire.ClusterAuthorizationFailed) {
+			return answer{denial: err}, nil
+		}
+		return answer{settings: settings}, err
+	})
+	if failures != nil {
+		return nil, failures[len(failures)-1]
+	}
+	return first.settings, first.denial
 }
 
 // BrokerValuesWithSecrets is like [BrokerValues], but also returns "" for each secret that is set.
