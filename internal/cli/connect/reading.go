@@ -132,7 +132,7 @@ func NoteWait(notes io.Writer, f *Flags, missing error) {
 	}
 	causes := incomplete.Causes(missing)
 	if causes == nil {
-		causes = []string{missing.Error()}
+		causes = strings.Split(missing.Error(), "\n")
 	}
 	text := fmt.Sprintf("waiting for up to %s: %s", f.Timeout, phrase.Printable(strings.Join(causes, "; ")))
 	fmt.Fprintln(notes, output.Wrap(text, "  ", output.TextWidth(notes)))
