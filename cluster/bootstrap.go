@@ -3,15 +3,17 @@ package cluster
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// seedStagger is how long a seed is asked alone. It is longer than the 250 ms of RFC 8305, because it covers not only TCP's handshake,
-// but also those of TLS and SASL, and a lookup.
-const seedStagger = 400 * time.Millisecond
+// SetSeedDelay sets how long a seed is asked alone, instead of three seconds. Call it before the first request.
+//
+// A short delay gets past a silent seed sooner. But if the seeds belong to different clusters by mistake, the faster cluster then wins
+// over the one that is named first, so it suits a program that changes nothing.
+func (m *Map) SetSeedDelay(delay time.Duration) { m.seedDelay = delay }
 
 // isChoosingSeed reports whether there are several addresses, of which none has responded yet.
 func (m *Map) isChoosingSeed() bool {
@@ -33,49 +35,18 @@ func (m *Map) bootstrap(ctx context.Context) error {
 	return nil
 }
 
-// seedOutcome is what one address has made of a lookup.
-type seedOutcome struct {
-	address string
-	resp    wire.Response
-	err     error
-}
-
-// race returns the first response to a lookup. It asks the next address as soon as one has failed, or after [seedStagger].
+// race returns the first response to a lookup. It asks the next address as soon as one has failed, or after the seed delay.
 func (m *Map) race(ctx context.Context, lookup wire.Request, addresses []string) (wire.Response, error) {
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-
-	outcomes := make(chan seedOutcome, len(addresses))
-	var failures []error
-	for asked := 0; ; {
-		var nextIsDue <-chan time.Time
-		if asked < len(addresses) && (asked == 0 || ctx.Err() == nil) {
-			address := addresses[asked]
-			b, dead := m.conn(address)
-			if dead != nil {
-				return nil, dead
-			}
-			asked++
-			asking.Go(func() {
-				resp, err := askWithin(ctx, b, lookup, lastBrokerTimeout) // A slow seed holds up no other.
-				outcomes <- seedOutcome{address, resp, err}
-			})
-			nextIsDue = time.After(seedStagger)
+	resp, failures := parallel.First(ctx, len(addresses), m.seedDelay, func(ctx context.Context, i int) (wire.Response, error) {
+		b, err := m.conn(addresses[i])
+		if err != nil {
+			return nil, err
 		}
-		if len(failures) == asked {
-			return nil, noBroker(failures)
-		}
-
-		select {
-		case <-nextIsDue:
-		case o := <-outcomes:
-			failure := m.accept(o.address, o.resp, o.err)
-			if failure == nil {
-				return o.resp, nil
-			}
-			failures = append(failures, failure)
-		}
+		resp, err := askWithin(ctx, b, lookup, lastBrokerTimeout) // A slow seed holds up no other.
+		return resp, m.accept(addresses[i], resp, err)
+	})
+	if resp == nil {
+		return nil, noBroker(failures)
 	}
+	return resp, nil
 }

@@ -50,6 +50,7 @@ func TestSeedsAreRacedButAChangeGoesToOne(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			log := new(requestLog)
 			m := cluster.New(strings.Fields(seeds), func(address string) cluster.Conn { return seed{address, log} })
+			m.SetSeedDelay(400 * time.Millisecond)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			began := time.Now()
@@ -67,4 +68,16 @@ func TestSeedsAreRacedButAChangeGoesToOne(t *testing.T) {
 	f("silent healthy other", 400*time.Millisecond, "silent Metadata", "healthy Metadata", "healthy CreateTopics")
 	f("slow silent", 2*time.Second, "slow Metadata", "silent Metadata", "slow CreateTopics")
 	f("silent dead", 30*time.Second, "silent Metadata", "dead Metadata")
+}
+
+// The seeds may belong to different clusters by mistake.
+func TestSlowFirstSeedGetsAChangeByDefault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := new(requestLog)
+		m := cluster.New([]string{"slow", "healthy"}, func(address string) cluster.Conn { return seed{address, log} })
+		_, err := m.Do(t.Context(), wire.NewCreateTopicsRequest())
+		if diff := cmp.Diff([]string{"slow Metadata", "slow CreateTopics"}, log.lines); diff != "" || err != nil {
+			t.Errorf("%v; requests, want -, got +:\n%s", err, diff)
+		}
+	})
 }

@@ -30,9 +30,10 @@ type Conn interface {
 // A Map stays with the first cluster id that it sees. A broker of another cluster counts as unreachable, with an
 // error that wraps [wire.RebootstrapRequired].
 type Map struct {
-	seeds []string
-	dial  func(address string) Conn
-	mu    struct {
+	seeds     []string
+	dial      func(address string) Conn
+	seedDelay time.Duration
+	mu        struct {
 		sync.Mutex
 		closed        bool
 		clusterID     string // from the first metadata response
@@ -58,9 +59,9 @@ const spareTopics = 10_000
 // New returns a map that bootstraps from seeds, which are host:port or srv:NAME (see [LookupSRV]). SRV records are
 // looked up whenever no known address responds. dial should return at once and connect on first use.
 //
-// The seeds are asked in order. If one has not responded after 400 ms, the next is asked beside it, and the first response counts.
+// The seeds are asked in order. If one has not responded after three seconds, the next is asked beside it, and the first response counts.
 func New(seeds []string, dial func(address string) Conn) *Map {
-	m := &Map{seeds: seeds, dial: dial}
+	m := &Map{seeds: seeds, dial: dial, seedDelay: brokerTimeout}
 	m.mu.conns = make(map[string]Conn)
 	m.mu.srvTargets = make(map[string][]string)
 	m.mu.brokers = make(map[model.NodeID]Node)

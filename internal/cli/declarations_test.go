@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/cli"
@@ -22,6 +23,23 @@ func TestEveryCommandDeclaresWhatItDoes(t *testing.T) {
 			t.Errorf("%s is declared as a family, but has no subcommands", name)
 		case cmdline.Has(cmd, cmdline.StatedJob) && !asks:
 			t.Errorf("%s is declared as a stated job, but has no --yes", name)
+		}
+	}
+}
+
+func TestFlagsDecideWhetherACommandChangesNothing(t *testing.T) {
+	//test:quick
+	t.Parallel()
+	for line, want := range map[string]bool{
+		"topic list": true, "topic delete a": false, "apply --check": true, "apply --dry-run": true, "apply --dry-run=false": false,
+		"consume a": true, "consume a -G g": false, "dead-letters a": true, "dead-letters a --send": false, "shell": false,
+	} {
+		cmd, args, err := cli.NewRoot().Find(strings.Fields(line))
+		if err == nil {
+			err = cmd.ParseFlags(args)
+		}
+		if got := cmdline.ChangesNothing(cmd); got != want || err != nil {
+			t.Errorf("%s: got %t and %v, want %t", line, got, err, want)
 		}
 	}
 }

@@ -1,6 +1,10 @@
 package cmdline
 
-import "github.com/spf13/cobra"
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+)
 
 // Kind says what a command does. It is empty for a command without a declaration, which therefore never counts as a read.
 type Kind string
@@ -33,6 +37,12 @@ const (
 	NeedsSource Trait = "needsSource"
 )
 
+// changingFlagPrefix begins the traits from [OnlyWith].
+const changingFlagPrefix = "onlyWith:"
+
+// OnlyWith is the trait of a command of the kind [Changes] that is a read unless it gets the given flag.
+func OnlyWith(flag string) Trait { return Trait(changingFlagPrefix + flag) }
+
 // kindKey is the annotation that holds a command's kind. Each trait is an annotation of its own.
 const kindKey = "kind"
 
@@ -55,6 +65,20 @@ func AsFamily(cmd *cobra.Command) *cobra.Command {
 
 // KindOf returns the kind that a command has declared.
 func KindOf(cmd *cobra.Command) Kind { return Kind(cmd.Annotations[kindKey]) }
+
+// ChangesNothing reports whether a command is a read, or its parsed flags make it one.
+func ChangesNothing(cmd *cobra.Command) bool {
+	for trait := range cmd.Annotations {
+		if flag, ok := strings.CutPrefix(trait, changingFlagPrefix); ok && !cmd.Flags().Changed(flag) {
+			return true
+		}
+	}
+	isOn := func(name string) bool {
+		flag := cmd.Flag(name)
+		return flag != nil && flag.Value.String() == "true"
+	}
+	return KindOf(cmd) == Reads || isOn("dry-run") || isOn("check")
+}
 
 // Has reports whether a command has declared a trait.
 func Has(cmd *cobra.Command, trait Trait) bool {

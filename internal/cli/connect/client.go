@@ -8,10 +8,12 @@ import (
 	"io"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -36,7 +38,24 @@ func (f *Flags) openWith(dial DialFunc) *cluster.Map {
 	if f.responder != nil {
 		o.Observe = f.noteResponder
 	}
-	return cluster.New(f.seeds(), func(address string) cluster.Conn { return conn.New(address, o) })
+	m := cluster.New(f.seeds(), func(address string) cluster.Conn { return conn.New(address, o) })
+	if f.isWatchedRead() {
+		m.SetSeedDelay(promptSeedDelay)
+	}
+	return m
+}
+
+// promptSeedDelay is longer than the 250 ms of RFC 8305, because it covers not only TCP's handshake, but also those of TLS and SASL, and
+// a lookup.
+const promptSeedDelay = 400 * time.Millisecond
+
+// isWatchedRead reports whether the command changes nothing, and a user is waiting for it. Any other command is patient with its first
+// address, so that it does not act on a faster cluster whose address is in the list by mistake.
+func (f *Flags) isWatchedRead() bool {
+	if f.running == nil || !f.IsInteractive(f.running.OutOrStdout()) {
+		return false
+	}
+	return cmdline.ChangesNothing(f.running) || f.ReportsOnNodes
 }
 
 func (f *Flags) noteResponder(e conn.Exchange) {

@@ -44,6 +44,8 @@ type Flags struct {
 	advised     *syncmap.Map // The addresses about which this run of a command has printed advice. Set by check.
 	notes       io.Writer    // The running command's standard error, or nil for that of the process.
 	dial        DialFunc     // Nil means TCP.
+	// running is the command that runs, or nil.
+	running *cobra.Command
 	// responder is the bootstrap address that has responded last in this run of a command. Set by check.
 	responder *atomic.Pointer[string]
 	// cluster and properties name the source of the connection settings, which the other flags extend.
@@ -116,6 +118,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	cmd.PersistentPreRunE = func(running *cobra.Command, _ []string) error {
 		f.notes = running.ErrOrStderr()
 		f.dial = DialerOf(running.Context())
+		f.running = running
 		running.SetContext(silence.Share(running.Context()))
 		return f.check()
 	}

@@ -65,7 +65,7 @@ func newConsumeCmd(f *consumeFlags) *cobra.Command {
 	f.formatter = newFormatterProperties()
 	cmd := f.TopicsCommand(&cobra.Command{
 		Use:         "consume TOPIC...",
-		Annotations: cmdline.Declare(cmdline.Changes), // With --group, it commits offsets.
+		Annotations: cmdline.Declare(cmdline.Changes, cmdline.OnlyWith("group")), // A member commits offsets.
 		Short:       "Print records from topics",
 		Long: `Print records from topics, in order within each partition. A pattern such as 'letters-*' matches the topics that exist when the
 command starts.

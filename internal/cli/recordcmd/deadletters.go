@@ -36,7 +36,7 @@ func NewDeadLetters() *cobra.Command {
 	f := new(deadLetterFlags)
 	cmd := f.TopicCommand(&cobra.Command{
 		Use:         "dead-letters {TOPIC | --group GROUP}",
-		Annotations: cmdline.Declare(cmdline.Changes, cmdline.StatedJob),
+		Annotations: cmdline.Declare(cmdline.Changes, cmdline.OnlyWith("send"), cmdline.StatedJob),
 		Short:       "Summarize dead letters, and send them back",
 		Long: `Summarize the letters in a dead-letter topic by origin and error, and say which groups read those origins. The command knows the
 headers of the Go client, share groups, Spring Kafka, Spring Cloud Stream, Quarkus, Watermill, Kafka Connect and Kafka Streams.

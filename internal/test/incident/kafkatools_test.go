@@ -108,7 +108,7 @@ func TestKafkasToolsPassOverAFrozenBootstrapAddress(t *testing.T) {
 		s.freeze()
 		frozenFirst := strings.Replace(s.frozenFirst(), "-b", "--bootstrap-server", 1)
 		for _, command := range []string{"kafka-topics --describe", "kafka-consumer-groups --describe --all-groups", "kafka-cluster list-endpoints"} {
-			s.runTool(command+frozenFirst).wantCode(0).wantDuration(0, time.Second).wantLines(linesOf(s.runTool(command).stdout)...)
+			s.runTool(command + frozenFirst).wantCode(0).wantWait(3 * time.Second).wantLines(linesOf(s.runTool(command).stdout)...)
 		}
 	})
 }

@@ -82,6 +82,6 @@ func TestShellSaysWhichPartitionsAPollLacks(t *testing.T) {
 
 		s.runShell("", "subscribe audit", "poll 1000").wantCode(0).wantInOutput("audit-0 at 99", "audit-1 at 99").
 			wantErrors("warning: " + auditIsOffline + ". Unknown: the records of audit-2")
-		s.runShell(s.frozenFirst(), "topics").wantCode(0).wantDuration(0, time.Second).wantLines("audit", "orders")
+		s.runShell(s.frozenFirst(), "topics").wantCode(0).wantWait(3*time.Second).wantLines("audit", "orders")
 	})
 }

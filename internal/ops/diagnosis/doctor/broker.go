@@ -45,12 +45,13 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 	// The steps that can wait for a silent node or a missing controller run beside each other, and report in the order of the checks.
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
-	ports := d.branch()
+	ports, bootstrap := d.branch(), make(chan health.Bootstrap, 1)
 	err := d.withTimeout(ctx, func(limited context.Context) error {
 		if _, err := a.Cluster().Nodes(limited); err != nil {
 			return err
 		}
 		waiting.Go(func() { ports.checkPorts(ctx, a) })
+		waiting.Go(func() { bootstrap <- health.AskBootstrap(ctx, d.Brokers, d.Conn) })
 		var err error
 		status, err = nodestatus.Reader{Conn: d.Conn, OmitsController: true}.Collect(limited, a, nil)
 		return err
@@ -80,7 +81,7 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 			n.addressFindings = address.findings
 		})
 	}
-	d.checkCluster(ctx, a, status)
+	d.checkCluster(ctx, a, status, bootstrap)
 	waiting.Wait()
 	d.findings, d.ports = append(d.findings, ports.findings...), ports.ports
 
@@ -94,11 +95,7 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 }
 
 // checkCluster adds the findings that status shows. status has what any user can tell about the brokers.
-func (d *doctor) checkCluster(ctx context.Context, a *admin.Client, status nodestatus.Cluster) {
-	var bootstrap health.Bootstrap
-	var asking sync.WaitGroup
-	asking.Go(func() { bootstrap = health.AskBootstrap(ctx, d.Brokers, d.Conn) })
-
+func (d *doctor) checkCluster(ctx context.Context, a *admin.Client, status nodestatus.Cluster, bootstrap <-chan health.Bootstrap) {
 	var h *health.Cluster
 	err := d.withTimeout(ctx, func(ctx context.Context) (err error) {
 		if h, err = health.Examine(ctx, a.Cluster(), time.Now()); !errors.Is(err, wire.ClusterAuthorizationFailed) {
@@ -115,12 +112,11 @@ func (d *doctor) checkCluster(ctx context.Context, a *admin.Client, status nodes
 		}
 		return err
 	})
-	asking.Wait()
 	if err != nil {
 		d.change("cluster", "run barnabas cluster status, and read the nodes' logs", "cannot tell whether the cluster is healthy: %v", err)
 		return
 	}
-	h.CompareBootstrap(bootstrap)
+	h.CompareBootstrap(<-bootstrap)
 	for _, f := range h.Findings {
 		check := f.Subject
 		if strings.HasPrefix(string(f.Kind), "remote-") { // Programs select these by the name of the bucket's own check.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/internal/private/healthcheck"
 	"github.com/barnabas-log/barnabas/internal/private/nodereport"
 	"github.com/barnabas-log/barnabas/wire"
@@ -27,13 +28,17 @@ func AskBootstrap(ctx context.Context, addresses []string, o conn.Options) Boots
 	if len(addresses) < 2 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
-	defer cancel()
 	o.ClientID = cmp.Or(o.ClientID, "barnabas-cli") // The usage report would otherwise show an application without a name.
 	found := make(Bootstrap, len(addresses))
 	var wg sync.WaitGroup
 	for i, address := range addresses {
+		limit := bootstrapTimeout
+		if i == 0 { // The user expects a report on this address, even if a faster one has served it.
+			limit = snapshot.ResponseLimit
+		}
 		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, limit)
+			defer cancel()
 			c := conn.New(address, o)
 			defer c.Close()
 			if r, err := cluster.Request[*wire.DescribeClusterResponse](ctx, c, wire.NewDescribeClusterRequest()); err == nil {
