@@ -87,6 +87,7 @@ func (f *Flags) Assess(ctx context.Context, change consequences.Change) conseque
 	defer cancel()
 	m := f.Open()
 	defer m.Close()
+	_, _ = m.Any(ctx) // A silent first address must not use up the time for measuring. The report says what could not be read.
 	live := consequences.Cluster{Admin: admin.New(m).Once(), Name: f.ClusterName}
 	return live.Assess(ctx, change)
 }

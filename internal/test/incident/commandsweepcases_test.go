@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -96,6 +97,17 @@ func TestOnlyAReadOnATerminalHurriesPastItsFirstAddress(t *testing.T) {
 		onTerminal("topic list").wantDuration(0, time.Second)
 		onTerminal("quota set --client loader producer_byte_rate=2000").wantDuration(3*time.Second, defaultTimeout)
 		s.run("topic list"+s.frozenFirst()).wantCode(0).wantDuration(3*time.Second, 4*time.Second)
+	})
+}
+
+func TestSilentBootstrapAddressLeavesAResponseItsTime(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		s.freeze()
+		seeds := []string{s.Brokers()[faultyNode-1], s.Brokers()[0]}
+		m := cluster.New(seeds, func(address string) cluster.Conn { return conn.New(address, conn.Options{Dial: s.Dial}) })
+		defer m.Close()
+		_, err := snapshot.Within(time.Second).Prompt(admin.New(m)).DescribeCluster(t.Context())
+		must(t, err)
 	})
 }
 

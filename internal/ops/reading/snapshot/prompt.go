@@ -16,6 +16,10 @@ type promptCluster struct {
 }
 
 func (c *promptCluster) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+	// A new map may first have to pass over a silent bootstrap address, which would use up the time for the response.
+	if _, err := c.Any(ctx); err != nil {
+		return nil, err
+	}
 	return c.watcher.Limit(ctx, c.Map, req)
 }
 
