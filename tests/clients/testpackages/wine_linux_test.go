@@ -26,7 +26,7 @@ func TestWindowsUnderWine(t *testing.T) {
 
 	// The tests that are left out need a real disk, Linux's way to hold a port, or a call that Go removes directories with and
 	// Wine lacks.
-	p.run(`cd barnabastest && wine "$OUT/barnabastest.test.exe" -test.skip 'OnDisk|PortsAreHeld|WithTLS'`, "PASS")
+	p.run(`cd barnabastest && wine "$OUT/barnabastest.test.exe" -test.skip 'OnDisk|PortsAreHeld|WithTLS|InADirectory'`, "PASS")
 
 	cluster := p.command(`exec wine "$OUT/barnabas.exe" dev test -n 3`)
 	input, err := cluster.StdinPipe()
