@@ -242,6 +242,38 @@ func TestRestoreBelowRecoveryPoint(t *testing.T) {
 	mustBeUndamaged(t, l, true)
 }
 
+// A log that the journal makes whole again may lead at once, so it must not forget what was deleted or uploaded.
+func TestRestoreKeepsTheLogStartOffset(t *testing.T) {
+	for _, isTiered := range []bool{false, true} {
+		mem := durableDir(t)
+		l := mustOpen(t, mem, Options{})
+		var entries []JournalEntry
+		for range 10 {
+			mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
+			entries = syncToJournal(t, l, entries)
+		}
+		err := l.UpdateRemote(func(r *Remote) bool {
+			r.StorageID, r.End = model.UUID{1}, 9
+			return isTiered
+		})
+		if err := errors.Join(err, l.SetLogStart(7), l.StoreStart()); err != nil {
+			t.Fatal(err)
+		}
+		uploaded := l.Remote().End
+		store(t, mem, l).edit(t, FileName(0, logSuffix), func(b []byte) []byte { return b[:len(b)/2] })
+		for _, journal := range [][]JournalEntry{entries, nil} {
+			l = mustOpen(t, mem, Options{Journal: entryList(journal)})
+			if l.LogStart() != 7 || l.Remote().End != uploaded || l.End() != 10 {
+				t.Errorf("tiered %t: the log has offsets %d to %d, and is uploaded up to %d, want 7, 10 and %d",
+					isTiered, l.LogStart(), l.End(), l.Remote().End, uploaded)
+			}
+			if err := errors.Join(l.Sync(), l.Close()); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
 // A follower's next batch may be so far ahead that its segment does not begin at the old log end offset.
 func TestJournalWithWideOffsetGap(t *testing.T) {
 	mem := durableDir(t)

@@ -76,9 +76,20 @@ func (o *opener) open() error {
 	if err := o.appendJournal(); err != nil {
 		return err
 	}
-	o.mu.start = max(o.mu.start, min(o.state.Load().Start, o.mu.end))
+	return o.fitStateToEnd()
+}
+
+// fitStateToEnd applies the stored log start offset and remote range. It lowers them if the log has lost its end, so that they
+// do not hide the records that take its place. That cannot be undone, so the log end offset must be final.
+func (o *opener) fitStateToEnd() error {
+	// The state may have a later log start offset than the recovery point.
+	start := max(o.state.Load().Start, o.StoredStart())
+	o.mu.start = max(o.mu.start, min(start, o.mu.end))
+	if err := o.trimRemote(); err != nil {
+		return err
+	}
 	return o.updateState(func(s *state) {
-		s.Start = min(s.Start, o.mu.end) // If the log has lost its end, the next Open must not hide the records that take its place.
+		s.Start = min(s.Start, o.mu.end)
 		s.Lost, s.Doubt = s.Lost || o.mu.end < o.given.HighWatermark, cmp.Or(s.Doubt, o.given.Doubt)
 	})
 }
@@ -197,7 +208,6 @@ func (o *opener) openRemote() error {
 		o.recoveryPoint, o.trustedEnd = RecoveryPoint{Producers: true}, r.End
 		return o.finishRestartAbove(r, stored.Producers)
 	}
-	// The state may have a later log start offset than the recovery point.
-	o.mu.remote, o.mu.start = &r, max(o.mu.start, min(r.Start, o.mu.end))
-	return o.trimRemote()
+	o.mu.remote = &r
+	return nil
 }
