@@ -94,13 +94,34 @@ func (w *fixture) writeOne(ctx context.Context, c *kgo.Client, r *rand.Rand, id 
 			records = append(records, &kgo.Record{Topic: source, Partition: p, Value: fmt.Appendf(nil, "%d %d %d", id.writer, id.number, i)})
 		}
 	}
-	if err := c.ProduceSync(ctx, records...).FirstErr(); err != nil || r.IntN(3) == 0 {
+	if err := produceInTransaction(ctx, c, records); err != nil || r.IntN(3) == 0 {
 		return aborted, errors.Join(err, c.EndTransaction(ctx, kgo.TryAbort))
 	}
 	if err := c.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return unknown, err
 	}
 	return committed, nil
+}
+
+// produceInTransaction adds the partitions to the transaction with one record each, and then pipelines the other records.
+//
+// franz-go 1.22 hangs if a broker dies while a partition has one batch in flight and its next waits for AddPartitionsToTxn. Its
+// undoStagedBatches then passes over the first batch, and the client ignores the OUT_OF_ORDER_SEQUENCE_NUMBER of the second.
+func produceInTransaction(ctx context.Context, c *kgo.Client, records []*kgo.Record) error {
+	var first, rest []*kgo.Record
+	var isAdded [partitions]bool
+	for _, r := range records {
+		if isAdded[r.Partition] {
+			rest = append(rest, r)
+			continue
+		}
+		isAdded[r.Partition] = true
+		first = append(first, r)
+	}
+	if err := c.ProduceSync(ctx, first...).FirstErr(); err != nil {
+		return err
+	}
+	return c.ProduceSync(ctx, rest...).FirstErr()
 }
 
 // runCopiers runs a copier, and replaces it each time it dies.
@@ -274,21 +295,11 @@ func (c *copier) commitOffsets(ctx context.Context, records []*kgo.Record) bool 
 // produce writes the copies and reports whether all were accepted.
 func (c *copier) produce(ctx context.Context, tag string, records []*kgo.Record) bool {
 	c.w.setSize(tag, len(records))
-	var pending sync.WaitGroup
-	var lost sync.Once
-	ok := true
+	var copies []*kgo.Record
 	for _, r := range records {
-		pending.Add(1)
-		copy := &kgo.Record{Topic: copied, Partition: r.Partition, Key: []byte(tag), Value: r.Value}
-		c.session.Produce(ctx, copy, func(_ *kgo.Record, err error) {
-			if err != nil {
-				lost.Do(func() { ok = false })
-			}
-			pending.Done()
-		})
+		copies = append(copies, &kgo.Record{Topic: copied, Partition: r.Partition, Key: []byte(tag), Value: r.Value})
 	}
-	pending.Wait()
-	return ok
+	return produceInTransaction(ctx, c.session.Client(), copies) == nil
 }
 
 // end ends the transaction and reports whether the copier can continue.
