@@ -32,7 +32,7 @@ func TestFlagsDecideWhetherACommandChangesNothing(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]bool{
 		"topic list": true, "topic delete a": false, "apply --check": true, "apply --dry-run": true, "apply --dry-run=false": false,
-		"consume a": true, "consume a -G g": false, "dead-letters a": true, "dead-letters a --send": false, "shell": false,
+		"consume a": true, "consume a -G g": false, "dead-letters a": true, "dead-letters a --send": false, "shell": false, "doctor": true,
 	} {
 		cmd, args, err := cli.NewRoot().Find(strings.Fields(line))
 		if err == nil {

@@ -29,6 +29,8 @@ const (
 	// StatedJob is the right to run in a script without --yes, because the command's question only repeats what the command line
 	// says, such as deleting a topic that it names. For all other commands, a question that cannot be asked is answered with no.
 	StatedJob Trait = "statedJob"
+	// OnlyProbes means that a command of the kind [Changes] writes only to test a disk or a bucket, and leaves nothing behind.
+	OnlyProbes Trait = "onlyProbes"
 	// NoCluster means that the command sends no requests to a Kafka cluster. It works on files, for example, or on a Dafka mesh.
 	NoCluster Trait = "noCluster"
 	// NeedsWorker means that the command needs a worker of Kafka Connect.
@@ -66,7 +68,7 @@ func AsFamily(cmd *cobra.Command) *cobra.Command {
 // KindOf returns the kind that a command has declared.
 func KindOf(cmd *cobra.Command) Kind { return Kind(cmd.Annotations[kindKey]) }
 
-// ChangesNothing reports whether a command is a read, or its parsed flags make it one.
+// ChangesNothing reports whether a command only reads or probes, or its parsed flags make it a read.
 func ChangesNothing(cmd *cobra.Command) bool {
 	for trait := range cmd.Annotations {
 		if flag, ok := strings.CutPrefix(trait, changingFlagPrefix); ok && !cmd.Flags().Changed(flag) {
@@ -77,7 +79,7 @@ func ChangesNothing(cmd *cobra.Command) bool {
 		flag := cmd.Flag(name)
 		return flag != nil && flag.Value.String() == "true"
 	}
-	return KindOf(cmd) == Reads || isOn("dry-run") || isOn("check")
+	return KindOf(cmd) == Reads || Has(cmd, OnlyProbes) || isOn("dry-run") || isOn("check")
 }
 
 // Has reports whether a command has declared a trait.

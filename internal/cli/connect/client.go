@@ -55,7 +55,7 @@ func (f *Flags) isWatchedRead() bool {
 	if f.running == nil || !f.IsInteractive(f.running.OutOrStdout()) {
 		return false
 	}
-	return cmdline.ChangesNothing(f.running) || f.ReportsOnNodes
+	return cmdline.ChangesNothing(f.running)
 }
 
 func (f *Flags) noteResponder(e conn.Exchange) {

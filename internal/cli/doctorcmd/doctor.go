@@ -29,7 +29,7 @@ func New() *cobra.Command {
 	f := new(doctorFlags)
 	cmd := &cobra.Command{
 		Use:         "doctor",
-		Annotations: cmdline.Declare(cmdline.Changes), // It tests disks with writes.
+		Annotations: cmdline.Declare(cmdline.Changes, cmdline.OnlyProbes),
 		Short:       "Check a machine and a broker, and recommend fixes",
 		Long: `Check this machine and the broker named by --brokers: open file limits, memory, the clock, disk speed and usage, whether syncs
 reach the disk, whether clients can reach every advertised address, and which ports are open without authentication. It also
