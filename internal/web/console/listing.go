@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/barnabas-log/barnabas/model"
 )
 
 // pageSize is the number of rows per page. It bounds both the rendering and the requests to the cluster.
@@ -47,8 +45,4 @@ func filter[T any](r *request, rows []T, text func(T) string) []T {
 // sortDescending sorts rows by a figure, largest first, and keeps the order of equal ones.
 func sortDescending[T any](rows []T, figure func(T) int64) {
 	slices.SortStableFunc(rows, func(a, b T) int { return cmp.Compare(figure(b), figure(a)) })
-}
-
-func comparePartitions(a, b model.Partition) int {
-	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/diagnosis/health"
 	"github.com/barnabas-log/barnabas/internal/ops/placement/reassign"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/incomplete"
+	"github.com/barnabas-log/barnabas/internal/ops/reading/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/reading/snapshot"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
@@ -73,7 +74,7 @@ func (r *request) showReassignments() error {
 		return err
 	}
 	var rows []*reassignmentRow
-	for _, p := range slices.SortedFunc(maps.Keys(moving), comparePartitions) {
+	for _, p := range slices.SortedFunc(maps.Keys(moving), lookup.ComparePartitions) {
 		rows = append(rows, &reassignmentRow{Partition: p, Reassignment: moving[p], Bytes: -1, sizes: map[model.NodeID]int64{}})
 	}
 	page, byID := reassignmentsPage{paginate(r, rows), r.jobs.status(), new(health.Cluster), 0}, map[model.Partition]*reassignmentRow{}

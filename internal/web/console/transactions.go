@@ -119,7 +119,7 @@ func (r *request) mayHaveOpenTransactions(topics []cluster.Topic) (partitions []
 			partitions = append(partitions, lookup.Partitions(t.Name, t.PartitionIndexes)...)
 		}
 	}
-	slices.SortFunc(partitions, comparePartitions)
+	slices.SortFunc(partitions, lookup.ComparePartitions)
 	return partitions
 }
 

@@ -1,7 +1,6 @@
 package restproxy
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -26,10 +25,6 @@ func v3GroupRoutes() []route {
 		{group + "/lags/{topic}/partitions/{partition}", "Get the consumer lag of a partition", reads(describeLag)},
 		{group + "/lag-summary", "Get the total and the largest consumer lag", lagSummary()},
 	}
-}
-
-func comparePartitions(a, b model.Partition) int {
-	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }
 
 func (q *request) groupLocation(group string) location {

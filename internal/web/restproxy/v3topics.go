@@ -376,7 +376,7 @@ func listReassignments(q *request) (l list[reassignmentData], err error) {
 	}
 	all, err := snapshot.AwaitReassignments(q.ctx, q.admin())
 	var data []reassignmentData
-	for _, p := range slices.SortedFunc(maps.Keys(all), comparePartitions) {
+	for _, p := range slices.SortedFunc(maps.Keys(all), lookup.ComparePartitions) {
 		if at := q.partitionLocation(p.Topic, p.Index); topic == "" || p.Topic == topic {
 			data = append(data, reassignmentData{
 				partitionResource{at.part("reassignment").resource("KafkaReassignment"), p.Topic, p.Index},
