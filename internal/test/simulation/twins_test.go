@@ -131,6 +131,9 @@ func (s twinSchedule) tradeOffs(kind producerKind) (a allowance) {
 		} else if f.cutsLinks() && !s.keepsAcksOne() {
 			a.lost += int(500*time.Millisecond/kind.interval()) + 1 // There may be a record at each end of that time.
 		}
+		if kind == acksOneProducer && f.kind == twinBlackout {
+			a.lost++ // This is chance, and no trade-off: in either run, the power may fail between an acknowledgement and its sync.
+		}
 		if f.isCrash() && i > 0 && s.slowDNS && f.from < s.faults[0].from+reactionTime+twinLookupTime {
 			a.lost += int(twinLookupTime / kind.interval()) // The followers of a new leader may still be connecting.
 		}
