@@ -53,3 +53,39 @@ func TestOnlyLeasesShortenAFollowersWait(t *testing.T) {
 		t.Errorf("with leases: %v and %v", long, short)
 	}
 }
+
+func TestOnlyALeaderWithAQuietFollowerHoldsABatch(t *testing.T) {
+	f := func(name string, want bool, changes ...change) {
+		t.Helper()
+		s := newSituation(changes...)
+		if got := (View{State: &s.State, Peers: &s.peers, Now: start}).HoldsBatch(s.Partition); got != want {
+			t.Errorf("%s: got %t, want %t", name, got, want)
+		}
+	}
+	quiet := silent(1, ContactWindow+time.Millisecond)
+	f("all followers fetch", false)
+	f("a follower is quiet", true, quiet)
+	f("the quiet follower is not in the ISR", false, quiet, inSync(0, 2))
+	f("another node leads", false, quiet, func(s *situation) { s.Partition.Leader = 2 })
+	f("the partition is deleted", false, quiet, func(s *situation) { s.Partition = nil })
+	f("there are no leases", false, quiet, func(s *situation) { s.lease = lease{} })
+}
+
+func TestOnlyANodeWithoutPeersSendsOldConnectionsElsewhere(t *testing.T) {
+	f := func(name string, isIsolated bool, unreachedFor, connectedFor time.Duration, want bool) {
+		t.Helper()
+		s, now := newSituation(), start+time.Hour
+		if !isIsolated {
+			now = start
+		}
+		s.peers.reachedAt = now - unreachedFor
+		if got := (View{State: &s.State, Peers: &s.peers, Now: now}).SendsElsewhere(connectedFor); got != want {
+			t.Errorf("%s: got %t, want %t", name, got, want)
+		}
+	}
+	f("the node has its lease", false, 20*time.Second, time.Minute, false)
+	f("a peer has just reached it", true, 0, time.Minute, false)
+	f("the connection is young", true, 20*time.Second, 5*time.Second, false)
+	f("the connection is old", true, 20*time.Second, 6*time.Second, true)
+	f("the fault is old too", true, 10*time.Minute, maxStay+time.Second, true)
+}
